@@ -16,8 +16,8 @@
 
 use crate::{
     ConflictSet, DecodedTx, Payment, SignedTx, SigningPayload, TransactionError, WalletContext,
-    burn::check_destination, check_ownership, family, key_address, plan::all_attempts,
-    reserves::check_reserve,
+    burn::check_destination, check_ownership, family, key_address, multisig::verify_logged_partial,
+    plan::all_attempts, reserves::check_reserve,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -30,8 +30,8 @@ use strongroom_domain::{
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     transfer::{
-        AttemptAuthorized, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
-        TransferEvent, TransferKind, TransferRequest,
+        AttemptAuthorized, AttemptSigned, Attempts, PartiallySigned, ReturnPurpose, SignedAttempt,
+        Transfer, TransferEvent, TransferKind, TransferRequest,
     },
     wallet::{ConflictKey, Funds, Utxo, WalletEvent},
 };
@@ -178,12 +178,6 @@ impl<'a> TransferContext<'a> {
         let mut lost = earlier.map(|(_, decoded)| decoded.lost_if_failed);
         let sum = lost.try_fold(Amount::ZERO, Amount::checked_add);
         sum.ok_or_else(|| mismatch(reasons::amount_overflow()))
-    }
-
-    /// Returns a conflict key (a UTXO, nonce or receipt) that the current attempt shares with all
-    /// others. On Tron, where attempts share nothing, the key is the attempt's own txid.
-    pub fn shared(&self) -> Result<Option<ConflictKey>, Refusal> {
-        Ok(self.decode(&self.attempts.current)?.takes.into_keys().next())
     }
 
     /// Decodes the current attempt, and checks that the log states its cost.
@@ -534,6 +528,9 @@ pub(crate) fn check_content(
     {
         check_authorized(state, *transfer, events, time)?;
     }
+    if matches!(command, Command::AuthorizeAttempt { .. } | Command::AuthorizeBatch { .. }) {
+        events.iter().try_for_each(|(stream, event)| check_reservation(state, *stream, event))?;
+    }
     events.iter().try_for_each(|(stream, event)| check_event(state, *stream, event, time))
 }
 
@@ -584,6 +581,31 @@ fn check_authorized(
     if is_counted { context.check_bounded(time) } else { context.replaceable(time).map(drop) }
 }
 
+/// Checks that a cancellation could spend the UTXOs that `event` reserves. A reservation never changes,
+/// so a compromised server could otherwise lock a whole wallet with one withdrawal.
+fn check_reservation(state: &State, stream: Stream, event: &Event) -> Result<(), Refusal> {
+    let (Stream::Wallet(id), Event::Wallet(WalletEvent::UtxosReserved(reserved))) = (stream, event)
+    else {
+        return Ok(());
+    };
+    let wallet = WalletContext::from_state(state, id)?;
+    let free = &wallet.active_wallet.funds.utxos()?.free;
+    let utxos: Vec<_> = reserved.outpoints.iter().filter_map(|utxo| free.get(utxo)).collect();
+    if family(wallet.active_wallet.network).map_err(invalid)?.allows_cancellation(&wallet, &utxos) {
+        return Ok(());
+    }
+    Err(mismatch(reasons::transaction_not_cancelable(utxos.len())))
+}
+
+/// Verifies a cosigner's signatures of the current attempt. Only its first ones count, so a compromised
+/// server could otherwise keep a transaction from ever being completed, and a Safe's nonce from being used.
+fn check_partial(state: &State, id: TransferId, partial: &PartiallySigned) -> Result<(), Refusal> {
+    let TransferContext { attempts, wallet, .. } = TransferContext::from_state(state, id)?;
+    verify_logged_partial(wallet.sender(), &attempts.current.unsigned, partial).map_err(|error| {
+        mismatch(reasons::partial_signatures_invalid(partial.cosigner).with_diagnostic(error))
+    })
+}
+
 /// Checks that a CPFP child of `parent` can pay `fee`.
 ///
 /// Once a child is authorized, its parent can't be confirmed without one. `decide` has checked that
@@ -631,6 +653,9 @@ fn check_event(
     }
     if let TransferEvent::Requested(requested) = event {
         return check_destination(&requested.intent);
+    }
+    if let TransferEvent::PartiallySigned(partial) = event {
+        return check_partial(state, id, partial);
     }
     let attempt = if let TransferEvent::AttemptSigned(signed) = event {
         signed.attempt

@@ -183,6 +183,13 @@ pub trait ChainFamily: MessageScheme {
         Ok(Vec::new())
     }
 
+    /// Returns whether one transaction that nodes relay can return all of `utxos` to the wallet.
+    ///
+    /// The log admits no other reservation, so a stricter rule invalidates existing logs.
+    fn allows_cancellation(&self, _context: &WalletContext<'_>, _utxos: &[&Utxo]) -> bool {
+        true
+    }
+
     /// Returns whether a CPFP child that pays `fee` can be built and relayed. `ancestors` are the
     /// unsigned transactions of its package: the payment first, and its parent last.
     fn allows_child(

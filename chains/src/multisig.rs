@@ -24,9 +24,24 @@ use strongroom_domain::{
     key::{ActiveKey, Ceremony, Protocol},
     policy::Label,
     reasons,
+    transfer::PartiallySigned,
 };
 
 pub(crate) use crate::ethereum::safe::check_submission;
+
+/// Verifies a cosigner's signatures of `unsigned`, in the form that the log stores.
+pub(crate) fn verify_logged_partial(
+    sender: Sender<'_>,
+    unsigned: &Bytes,
+    partial: &PartiallySigned,
+) -> Result<(), TransactionError> {
+    let key_index = usize::from(partial.cosigner).checked_sub(1);
+    let signatures: Option<_> = partial.signatures.iter().map(Bytes::array).collect();
+    let (key_index, signatures) =
+        key_index.zip(signatures).ok_or_else(reasons::partial_signatures_malformed)?;
+    let payload = MultisigKey::from_key(sender.key).map_err(bad)?.transaction(sender, unsigned)?;
+    payload.check_partial(&PartialSignatures { key_index, signatures })
+}
 
 /// The cosigners of a multisig key.
 #[derive(Clone, PartialEq, Eq, Debug)]

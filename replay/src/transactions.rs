@@ -8,18 +8,18 @@
 
 use crate::audit_findings::{AuditFindings, FindingKind};
 use strongroom_chains::{
-    MultisigKey, TransferContext, WalletContext,
+    MultisigKey, TransferContext,
     backup::{CommitmentError, check_commitment},
-    bitcoin::multisig::{CosignerSetError, PartialSignatures},
+    bitcoin::multisig::CosignerSetError,
     family,
     proof_of_possession::{ProofOfPossessionError, check_proven},
 };
 use strongroom_domain::{
-    Bytes, Event, KeyId, Network, RecordedEvent, State, Stream, Timestamp, TransferId, WalletId,
+    Bytes, Event, KeyId, Network, RecordedEvent, State, Stream, Timestamp, TransferId,
     approval_message,
     key::{BackedUp, CosignerProven, KeyEvent},
     reason::ReasonRenderer,
-    transfer::{AttemptFound, AttemptSigned, Attempts, PartiallySigned, TransferEvent},
+    transfer::{AttemptFound, AttemptSigned, Attempts, TransferEvent},
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -35,8 +35,6 @@ enum EventError {
     Attempt { attempt: u32, reason: String },
     #[error("the cosigners of the key: {0}")]
     CosignerSet(#[from] CosignerSetError),
-    #[error("the signature of cosigner {place} for attempt {attempt} is invalid")]
-    Partial { attempt: u32, place: u16 },
 }
 
 /// Checks an event. `after` is the state immediately after it.
@@ -61,9 +59,6 @@ pub(crate) fn check(
                 TransferEvent::AttemptAuthorized(_) | TransferEvent::ReturnAuthorized(_),
             ),
         ) => check_attempt(after, id, recorded_event.time),
-        (Stream::Transfer(id), Event::Transfer(TransferEvent::PartiallySigned(partial))) => {
-            check_partial_signature(after, id, partial)
-        }
         _ => Ok(()),
     };
     let is_key = matches!(recorded_event.stream, Stream::Key(_));
@@ -99,11 +94,6 @@ pub(crate) fn signatures(
         return None;
     };
     Some(EventSignatures { key: attempts.current.key, network, signatures })
-}
-
-/// Looks up a wallet. A quarantined key is accepted, because it may have signed earlier.
-fn wallet(state: &State, id: WalletId) -> Result<WalletContext<'_>, EventError> {
-    WalletContext::from_state(state, id).map_err(|_| EventError::Unknown)
 }
 
 fn check_cosigner_proof(
@@ -152,23 +142,4 @@ fn check_attempt(state: &State, id: TransferId, time: Timestamp) -> Result<(), E
         attempt,
         reason: ReasonRenderer::new(state).summary(&refusal.reason),
     })
-}
-
-/// Verifies a cosigner's partial signature against its key in the descriptor.
-fn check_partial_signature(
-    state: &State,
-    id: TransferId,
-    partial: &PartiallySigned,
-) -> Result<(), EventError> {
-    let attempts = attempts(state, id)?;
-    let attempt = partial.attempt;
-    let wrong = EventError::Partial { attempt, place: partial.cosigner };
-    let wallet = wallet(state, attempts.request.intent.wallet)?;
-    let payload =
-        MultisigKey::from_key(wallet.key)?.transaction(wallet.sender(), &attempts.current.unsigned);
-    let Ok(payload) = payload else { return Err(wrong) };
-    let key_index = usize::from(partial.cosigner).checked_sub(1);
-    let signatures = partial.signatures.iter().map(Bytes::array).collect::<Option<Vec<_>>>();
-    let (Some(key_index), Some(signatures)) = (key_index, signatures) else { return Err(wrong) };
-    payload.check_partial(&PartialSignatures { key_index, signatures }).map_err(|_| wrong)
 }

@@ -202,6 +202,10 @@ impl ChainFamily for Bitcoin {
         signed::change(context.active_wallet, raw)
     }
 
+    fn allows_cancellation(&self, context: &WalletContext<'_>, utxos: &[&Utxo]) -> bool {
+        plan::can_spend_together(context.key, utxos.len())
+    }
+
     fn allows_child(&self, context: &WalletContext<'_>, ancestors: &[&Bytes], fee: Amount) -> bool {
         // The planner builds no child for a multisig wallet, or on Bitcoin Cash.
         let parse = |unsigned: &&Bytes| match parse_unsigned(context.sender(), unsigned).ok()? {

@@ -11,6 +11,7 @@ use super::{
     WeightUnits, build, build_batch,
     bump_rate::{fee_rate, parse_package, plan_bump, rate_to_outbid},
     cancel, cash, cpfp, fan_out, fee,
+    fee::{CHANGE_SCRIPT, MAX_STANDARD},
     multisig::{self, ScriptType},
     replace,
     replace::package_rate,
@@ -86,6 +87,14 @@ fn max_inputs(key: &ActiveKey) -> usize {
         return MAX_ECDSA_HASHES.checked_div(others).unwrap_or(MAX_ECDSA_HASHES);
     }
     if key.plan.protocol.scheme() == KeyScheme::SingleKey { MAX_DEVICE_INPUTS } else { usize::MAX }
+}
+
+/// Returns whether `key` can sign a standard transaction with this many inputs and one output.
+pub(super) fn can_spend_together(key: &ActiveKey, inputs: usize) -> bool {
+    let is_standard = |input| {
+        weight_with(input, inputs, &[CHANGE_SCRIPT]).is_some_and(|weight| weight <= MAX_STANDARD)
+    };
+    inputs <= max_inputs(key) && input_weight(key).is_none_or(is_standard)
 }
 
 impl Planner for Bitcoin {

@@ -47,6 +47,10 @@ impl ChainFamily for Cardano {
         "cardano"
     }
 
+    fn allows_cancellation(&self, context: &WalletContext<'_>, utxos: &[&Utxo]) -> bool {
+        plan::can_return(context, utxos)
+    }
+
     fn is_burn_address(&self, network: Network, address: &Address) -> bool {
         address::is_burn_address(network, address)
     }

@@ -57,6 +57,14 @@ const OUTPUT_OVERHEAD: u64 = 160;
 /// The current `coinsPerUTxOByte`, for checks that run without a node.
 const PER_OUTPUT_BYTE: u64 = 4_310;
 
+/// The current fee parameters, for checks that run without a node. Only the slot's encoded size matters.
+const CURRENT: CardanoTxParams = CardanoTxParams {
+    per_byte: 44,
+    per_transaction: 155_381,
+    per_output_byte: PER_OUTPUT_BYTE,
+    slot: 100_000_000,
+};
+
 /// The estimated size of a sweep with a few tokens, excluding its inputs.
 const SWEEP_BYTES: u64 = 400;
 /// The estimated size that each input adds.
@@ -171,6 +179,16 @@ impl Planner for Cardano {
         });
         fitting.take(MAX_INPUTS).collect()
     }
+}
+
+/// Returns whether all of `utxos` fit into one transaction and its one output, and have enough ADA to
+/// carry their tokens there.
+pub(super) fn can_return(context: &WalletContext<'_>, utxos: &[&Utxo]) -> bool {
+    let WalletContext { active_wallet: wallet, key, tokens, .. } = *context;
+    let owned: Vec<_> = utxos.iter().copied().cloned().collect();
+    Cardano.combinable(tokens, utxos.to_vec()).len() == utxos.len()
+        && Builder::new(key, tokens, wallet.network, wallet.tier, &CURRENT)
+            .is_ok_and(|builder| builder.can_return_tokens(&owned))
 }
 
 /// Adds a UTXO to sums of lovelace and tokens. Fails if one exceeds the 64 bits that an output has.
@@ -312,6 +330,13 @@ impl<'a> Builder<'a> {
         utxos.iter().try_fold((0, Bundle::new()), |sums, utxo| add_utxo(self.tokens, sums, utxo))
     }
 
+    /// Returns whether a cancellation could return any tokens in `utxos`, which takes ADA.
+    fn can_return_tokens(&self, utxos: &[Utxo]) -> bool {
+        let offline = Builder { tx_params: &CURRENT, change: self.change.clone(), ..*self };
+        utxos.iter().all(|utxo| utxo.tokens.is_empty())
+            || offline.build(utxos, None, u64::MAX, 0).is_ok()
+    }
+
     /// Builds a transaction that spends `needed`, and as few of `ranked` as possible, in that order.
     fn select(
         &self,
@@ -373,6 +398,10 @@ impl<'a> Builder<'a> {
                 max_lost_change.saturating_sub(lovelace_with_token),
             )?,
         };
+        // The log reserves no others.
+        if pays.is_some() && !self.can_return_tokens(utxos) {
+            return Err(PlanError::NotYet(reasons::plan_surplus_too_small(self.ada(left))));
+        }
         let cost = transaction.fee.checked_add(lovelace_with_token).ok_or_else(amount_overflow)?;
         self.finish(&transaction, utxos, cost, max_fee)
     }

@@ -373,7 +373,8 @@ impl Transfers {
         if let Some(next) = self.fund_stranded_sweep(transfer).await? {
             return Ok(next);
         }
-        if let Some(next) = Box::pin(self.replace_if_void(id, transfer, &on_chain)).await? {
+        let replacing = self.replace_if_void(id, transfer, &on_chain, &mut scratch.signing);
+        if let Some(next) = Box::pin(replacing).await? {
             return Ok(next);
         }
         match transfer {

@@ -11,6 +11,7 @@ use super::{
     cpfp::next_bump,
     escalate::Stall,
     fees::Replacement,
+    sign::Signing,
     wait_for_key,
     watch::{OnChain, Watching},
 };
@@ -19,7 +20,9 @@ use crate::{
     lookup::{active_wallet, key_and_participants},
     reasons,
 };
-use strongroom_chains::{Escalation, Estimate, PlanError, PlannedTx, TransferContext, planner};
+use strongroom_chains::{
+    Escalation, Estimate, PlanError, PlannedTx, TransferContext, check, planner,
+};
 use strongroom_domain::{
     Command, Network, Refusal, SignerId, State, TransferId,
     governance::Role,
@@ -55,29 +58,84 @@ impl Transfers {
         })
     }
 
-    /// Replaces the current attempt if the transfer must be canceled. Also if the log has it without
-    /// signatures and the network lacks it: either it was evicted, or a compromised server made it up.
+    /// Replaces the current attempt if the transfer must be canceled, or if signers would refuse it.
+    /// Also if the log has it without signatures and the network lacks it: either it was evicted, or
+    /// a compromised server made it up.
     pub(super) async fn replace_if_void(
         &self,
         id: TransferId,
         transfer: &Transfer,
         on_chain: &OnChain,
+        signing: &mut Signing,
     ) -> Result<Option<Next>, StepError> {
         let Some(attempts) = transfer.attempts() else { return Ok(None) };
         if self.bus.read(|state| must_be_canceled(state, transfer)) {
             return self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await.map(Some);
         }
+        if let Transfer::Signing(attempts) = transfer {
+            return self.replace_if_unsignable(id, attempts, signing).await;
+        }
         let is_absent = matches!(on_chain, OnChain::NotSubmitted | OnChain::Rejected(_));
         if !is_absent || !self.lacks_signatures(id) {
             return Ok(None);
         }
-        // A Safe's transaction has no fee to raise.
-        let next = if self.bus.read(|state| state.is_safe(attempts.request.intent.wallet)) {
-            self.retry_with_other_signers(id, attempts, attempts.current.signers.clone()).await
+        self.sign_again(id, attempts).await.map(Some)
+    }
+
+    /// Gets rid of an attempt that a compromised server has left, and that signers would refuse. If
+    /// nothing of the transfer is signed, the transfer ends.
+    async fn replace_if_unsignable(
+        &self,
+        id: TransferId,
+        attempts: &Attempts,
+        signing: &mut Signing,
+    ) -> Result<Option<Next>, StepError> {
+        let (now, number) = (self.bus.now(), attempts.current.attempt);
+        let checked = self.bus.read(|state| {
+            let context = TransferContext::from_state(state, id).ok()?;
+            Some(check(&TransferContext { attempts, ..context }, now))
+        });
+        let Some(Err(refusal)) = checked else { return Ok(None) };
+        // A later one is our own, and replacing it would only fill the log.
+        if *signing.unsignable.get_or_insert(number) != number {
+            return Ok(None);
+        }
+        let next = if attempts.can_fail() {
+            self.give_up(id, attempts, refusal.reason, signing).await
+        } else if attempts.complete.is_empty() {
+            self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await
         } else {
-            self.replace(id, attempts, attempts.returns).await
+            self.sign_again(id, attempts).await
         };
         next.map(Some)
+    }
+
+    /// Authorizes a fee bump. If there can be none, a multisig wallet's cosigners sign the last signed
+    /// transaction again, because the log may have it without their signatures.
+    async fn sign_again(&self, id: TransferId, attempts: &Attempts) -> Result<Next, StepError> {
+        let returns = attempts.returns;
+        let (key, trusted) =
+            match self.bus.read(|state| key_and_participants(state, attempts.current.key)) {
+                Ok(loaded) => loaded,
+                Err(refusal) => return Ok(wait_for_key(&refusal)),
+            };
+        let alike = attempts.complete.values().filter(|signed| signed.returns == returns);
+        let last = alike.map(|signed| &signed.authorized).max_by_key(|signed| signed.fee);
+        let Some(last) = last.filter(|_| key.plan.protocol.scheme() == KeyScheme::Multisig) else {
+            return self.replace(id, attempts, returns).await;
+        };
+        // A Safe's transaction has no fee to raise.
+        if !key.is_safe() {
+            let tx_params = &self.replacement_params(attempts).await?;
+            let bump = Replacement { attempts, returns, tx_params };
+            if self.bus.read(|state| bump.plan(state, attempts.request.fee_limit()).is_ok()) {
+                return self.replace(id, attempts, returns).await;
+            }
+        }
+        let (attempt, signers) =
+            (attempts.current.attempt.saturating_add(1), self.signers.admitted(&trusted));
+        let attempt = AttemptAuthorized { attempt, signers, ..last.clone() };
+        self.authorize(id, attempts, returns, attempt).await
     }
 
     /// Replaces the current attempt if its fee is too low. Otherwise waits for a block.

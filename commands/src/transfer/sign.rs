@@ -41,6 +41,8 @@ pub(super) struct Signing {
     pub(super) silent_since: Option<Timestamp>,
     /// Whether a signer will never abstain from this batch, so that it can't be dissolved.
     pub(super) may_be_signed: bool,
+    /// The first attempt that this process found to fail the signers' check.
+    pub(super) unsignable: Option<u32>,
     pub(super) limit_refusals: LimitRefusals,
     /// The signed transaction, until it is in the log.
     signed: Option<AttemptSigned>,

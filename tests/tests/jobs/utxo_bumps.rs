@@ -10,8 +10,10 @@ use super::{advance, clock, simulate, until};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use strongroom_chains::bitcoin::{Chain, SignedView, decode_signed};
-use strongroom_chains::{WalletContext, family};
+use strongroom_chains::bitcoin::{BitcoinTxParams, Chain, SignedView, decode_signed};
+use strongroom_chains::{
+    Estimate, Payer, PlannedTx, StuckTransfer, TxParams, WalletContext, family, planner,
+};
 use strongroom_commands::transfer::{TransferSettings, Transfers};
 use strongroom_commands::worker::{Job as _, Worker};
 use strongroom_commands::{Bus, CommandError, reasons};
@@ -20,9 +22,10 @@ use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::{KeyScheme, Protocol};
 use strongroom_domain::proposal::{CancelOnChain, RaiseMaxFee};
 use strongroom_domain::transfer::{
-    AttemptAuthorized, Attempts, Confirmed, ReturnAuthorized, ReturnPurpose, Transfer,
+    AttemptAuthorized, AttemptSigned, Attempts, Confirmed, PartiallySigned, ReturnAuthorized,
+    ReturnPurpose, Transfer,
 };
-use strongroom_domain::{Amount, Command, TransferId, Txid};
+use strongroom_domain::{Amount, Command, Spends, TransferId, Txid};
 
 /// A mempool in front of a [`CoreNode`].
 struct Mempool {
@@ -31,6 +34,8 @@ struct Mempool {
     pending: Vec<(SignedView, Value)>,
     /// Transactions that it doesn't accept again.
     evicted: Vec<Txid>,
+    /// A transaction that lacks its signatures. It doesn't verify any others.
+    unsigned: Vec<u8>,
     /// The fee estimate, in coins per kvB.
     market: Value,
     /// The error for a replacement. `None` accepts it.
@@ -55,6 +60,9 @@ impl Mempool {
         let refuse = |message: &str| json!({ "id": request["id"], "error": { "code": -26, "message": message } });
         let raw = hex::decode(request["params"][0].as_str().unwrap()).unwrap();
         let sent = decode_signed(Chain::for_network(LITECOIN).unwrap(), &raw).unwrap();
+        if raw == self.unsigned {
+            return refuse("mandatory-script-verify-flag-failed");
+        }
         if self.evicted.contains(&sent.id) {
             return refuse("mempool min fee not met");
         }
@@ -99,11 +107,19 @@ impl Withdrawal {
     }
 
     async fn with_key(protocol: Protocol) -> Self {
+        let withdrawal = Self::after_breach(protocol, async |_, _| {}).await;
+        withdrawal.await_state("broadcast").await;
+        withdrawal
+    }
+
+    /// Starts the jobs once `attack` has written to the log, which has the approved withdrawal.
+    async fn after_breach(protocol: Protocol, attack: impl AsyncFnOnce(&Bus, TransferId)) -> Self {
         let log = FaultyLog::new(&Arc::default());
         let mempool = Arc::new(Mutex::new(Mempool {
             chain: CoreNode::for_network(LITECOIN),
             pending: Vec::new(),
             evicted: Vec::new(),
+            unsigned: Vec::new(),
             market: json!(0.0001),
             rejection: None,
         }));
@@ -116,6 +132,7 @@ impl Withdrawal {
         let key = cluster.keys(protocol, 1).await[0];
         let wallet = cluster.funded_wallet(key).await;
         let id = cluster.bus.withdraw(&wallet, 100_000, 200_000).await;
+        attack(&cluster.bus, id).await;
         let bus = Bus::open(Arc::new(log.reopen()), clock).await.unwrap();
         let mut worker = Worker::new(&bus);
         let nodes = client(LITECOIN, node.address);
@@ -124,9 +141,7 @@ impl Withdrawal {
         let soon = Duration::from_secs(5);
         let settings = TransferSettings { look_every: soon, stuck_after: soon };
         worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, settings));
-        let withdrawal = Self { id, bus, worker, mempool, _cluster: cluster };
-        withdrawal.await_state("broadcast").await;
-        withdrawal
+        Self { id, bus, worker, mempool, _cluster: cluster }
     }
 
     /// Returns once the node has rejected attempt 2, and attempt 3 is a child of the first.
@@ -438,14 +453,120 @@ fn a_payment_whose_child_was_never_signed_confirms_with_another_one() {
         let unsignable = |attempt| AttemptAuthorized { attempt, fee, ..current.clone() };
         let returns = ReturnPurpose::Cpfp { parent: 1 };
         let returned = ReturnAuthorized { returns, attempt: unsignable(2) };
-        bus.run(Command::AuthorizeReturn { transfer, returned }).await;
         let spends = bus.read(|state| {
             state.wallets[&request.intent.wallet].active().unwrap().funds.spends(transfer).unwrap()
         });
-        bus.run(Command::AuthorizeAttempt { transfer, attempt: unsignable(3), spends }).await;
+        // Together, so that the job doesn't replace the first.
+        tokio::join!(
+            biased;
+            bus.run(Command::AuthorizeReturn { transfer, returned }),
+            bus.run(Command::AuthorizeAttempt { transfer, attempt: unsignable(3), spends }),
+            async { withdrawal.mempool().mine_oldest() },
+        );
+        // Until it learns of the block, the job may try a fee bump first.
+        let child = || withdrawal.attempts().cpfp_children(1).next().map(|it| it.signed.attempt);
+        until(&"a child", &withdrawal.worker.handle(), || child().is_some()).await;
+        let child = child().unwrap();
+        withdrawal.await_pending(child).await;
+        assert_eq!(withdrawal.confirm().await, (1, Some(child)));
+    });
+}
+
+fn fee_rate(per_kvb: u64) -> TxParams {
+    TxParams::new(&BitcoinTxParams { per_kvb, floor_per_kvb: 1_000 })
+}
+
+/// Plans a valid first attempt for a key without cosigners.
+async fn first_attempt(bus: &Bus, transfer: TransferId) -> (AttemptAuthorized, Spends) {
+    let wallet = bus.read(|state| state.transfers[&transfer].request().unwrap().intent.wallet);
+    bus.next_address(wallet, None).await;
+    bus.read(|state| {
+        let request = state.transfers[&transfer].request().unwrap();
+        let (payer, estimate) =
+            (Payer::from_state(state, request).unwrap(), Estimate::Succeeds { gas: 0 });
+        let planned =
+            planner(LITECOIN).unwrap().plan(&payer, request, &estimate, &fee_rate(10_000));
+        let (PlannedTx { unsigned, fee }, spends) = planned.unwrap();
+        let (key, signers) =
+            (payer.key.plan.key, payer.key.participants.values().copied().collect());
+        (AttemptAuthorized { attempt: 1, unsigned, fee, key, signers }, spends)
+    })
+}
+
+#[test]
+fn an_unreadable_first_attempt_fails_its_transfer() {
+    simulate(async {
+        let withdrawal =
+            Withdrawal::after_breach(Protocol::FrostSecp256k1Tr, async |bus, transfer| {
+                let (attempt, spends) = first_attempt(bus, transfer).await;
+                let attempt = AttemptAuthorized { unsigned: vec![1].into(), ..attempt };
+                bus.run(Command::AuthorizeAttempt { transfer, attempt, spends }).await;
+            });
+        withdrawal.await.await_state("failed").await;
+    });
+}
+
+#[test]
+fn an_unreadable_cancellation_is_replaced() {
+    simulate(async {
+        let withdrawal =
+            Withdrawal::after_breach(Protocol::FrostSecp256k1Tr, async |bus, transfer| {
+                let (attempt, spends) = first_attempt(bus, transfer).await;
+                let junk =
+                    AttemptAuthorized { attempt: 2, unsigned: vec![1].into(), ..attempt.clone() };
+                bus.run(Command::AuthorizeAttempt { transfer, attempt, spends }).await;
+                let returned =
+                    ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt: junk };
+                bus.run(Command::AuthorizeReturn { transfer, returned }).await;
+            });
+        let withdrawal = withdrawal.await;
+        withdrawal.await_state("broadcast").await;
         withdrawal.mempool().mine_oldest();
-        withdrawal.await_pending(4).await;
-        assert_eq!(withdrawal.confirm().await, (1, Some(4)));
+        for _ in 0..100 {
+            withdrawal.mempool().chain.mine_empty_block();
+        }
+        withdrawal.await_state("canceled_on_chain").await;
+    });
+}
+
+/// Neither a forged partial signature nor a false claim of all of them keeps cosigners from signing.
+#[test]
+fn a_multisig_payment_at_its_max_fee_is_signed_whatever_the_server_claims() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_key(Protocol::MultisigP2tr).await;
+        let (bus, transfer, attempts) = (&withdrawal.bus, withdrawal.id, withdrawal.attempts());
+        let (PlannedTx { unsigned, fee }, bare, spends) = bus.read(|state| {
+            let wallet = WalletContext::from_state(state, attempts.request.intent.wallet).unwrap();
+            let max_fee = attempts.request.fee_limit();
+            let stuck = StuckTransfer { attempts: &attempts, returns: None, max_fee };
+            let bump = planner(LITECOIN).unwrap().replace(&wallet, &stuck, &fee_rate(9_000_000));
+            let bump = bump.unwrap();
+            let bare =
+                family(LITECOIN).unwrap().without_signatures(wallet.sender(), &bump.unsigned);
+            (bump, bare.unwrap(), wallet.active_wallet.funds.spends(transfer).unwrap())
+        });
+        assert_eq!(fee, attempts.request.fee_limit());
+        let attempt = AttemptAuthorized { attempt: 2, unsigned, fee, ..attempts.current };
+        let partial =
+            PartiallySigned { attempt: 2, cosigner: 1, signatures: vec![vec![1; 64].into()] };
+        withdrawal.mempool().unsigned.clone_from(&bare.raw.0);
+        let signed = AttemptSigned { attempt: 2, raw: bare.raw, transaction: bare.id };
+        // Together, so that the job has no time to sign in between.
+        let (_, forged, _) = tokio::join!(
+            biased;
+            bus.run(Command::AuthorizeAttempt { transfer, attempt, spends }),
+            bus.try_run(Command::RecordPartial { transfer, partial }),
+            bus.run(Command::RecordSigned { transfer, signed }),
+        );
+        let Err(CommandError::Refused(refusal)) = forged else { panic!("{forged:?}") };
+        assert_eq!(
+            refusal.reason.code(),
+            strongroom_domain::reasons::partial_signatures_invalid::CODE
+        );
+        withdrawal.refuse(&[1]);
+        withdrawal.mempool().pending.clear();
+        withdrawal.await_pending(3).await;
+        assert_eq!(withdrawal.attempts().current.fee, fee);
     });
 }
 

@@ -61,3 +61,18 @@ fn small_deposits_do_not_hide_the_ada_that_is_held_with_a_token() {
     utxos.extend((1..=100).map(|number| utxo(number, ADA)));
     assert_eq!(selected(&mut withdrawal, 200, &utxos), [0]);
 }
+
+#[test]
+fn only_utxos_that_a_cancellation_can_return_may_be_reserved() {
+    let mut withdrawal = ApprovedWithdrawal::on(Network::CARDANO);
+    let [first, second] =
+        [(40, 0..50), (39, 50..100)].map(|(ada, numbers)| bundle(&mut withdrawal, ada, numbers, 1));
+    let funded = bundle(&mut withdrawal, 2, 0..1, 1);
+    let bare = Utxo { amount: Amount::new(1_200_000), ..funded.clone() };
+    let plain: Vec<_> = (1..=101).map(|number| utxo(number, ADA)).collect();
+    let plain: Vec<_> = plain.iter().collect();
+    let allows = |utxos: &[&Utxo]| Cardano.allows_cancellation(&withdrawal.wallet_context(), utxos);
+    assert!(allows(&[&first]) && !allows(&[&first, &second]), "too many tokens");
+    assert!(allows(&[&funded]) && !allows(&[&bare]), "no ADA for the fee");
+    assert!(allows(&plain[1..]) && !allows(&plain), "too many inputs");
+}

@@ -110,6 +110,33 @@ fn key_of(bus: &Bus, wallet: &TestWallet) -> KeyId {
     bus.read(|state| state.wallets[&wallet.id].active().unwrap().key)
 }
 
+/// Otherwise a compromised server could lock a whole wallet, because a reservation never changes.
+#[tokio::test]
+async fn the_log_refuses_to_reserve_more_utxos_than_a_cancellation_can_spend() {
+    let bus = initialized_bus().await;
+    let wallet = bus.funded_wallet(LTC, &[]).await;
+    for number in 0..1_739 {
+        bus.credit(wallet.deposit(format!("{number:064x}:0"), 100_000)).await;
+    }
+    let intent = Intent {
+        transfer: bus.withdraw(&wallet, 50_000, 9_000).await,
+        ..wallet.intent(50_000, 9_000)
+    };
+    let (planned, _) = plan(&bus, &intent, rate(10_000)).unwrap();
+    let free = bus.read(|state| {
+        let utxos = state.wallets[&wallet.id].active().unwrap().funds.utxos().unwrap();
+        utxos.free.keys().cloned().collect::<Vec<_>>()
+    });
+    let reserve = |utxos: &[_]| {
+        let plan = (planned.clone(), Spends::Utxos(utxos.to_vec()));
+        authorize(&intent, plan, key_of(&bus, &wallet), Protocol::FrostSecp256k1Tr)
+    };
+    let refused = bus.try_run(reserve(&free)).await;
+    let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
+    assert_eq!(refusal.reason, reasons::transaction_not_cancelable(1_739_usize));
+    bus.run(reserve(&free[1..])).await;
+}
+
 #[tokio::test]
 async fn a_plan_does_what_the_intent_says() {
     let bus = initialized_bus().await;

@@ -75,6 +75,10 @@ crate::define_reasons! {
         "the transaction spends funds that are not reserved for the transfer";
     transaction_parent_unsigned(parent: u32) =
         "the CPFP child's parent, attempt {parent}, is not signed";
+    transaction_not_cancelable(utxos: usize) =
+        "no cancellation could spend the {utxos} reserved UTXOs together";
+    partial_signatures_invalid(cosigner: u16) =
+        "the signatures of the cosigner at position {cosigner} are invalid";
     transaction_cpfp_impossible(parent: u32, fee: AssetAmount) =
         "attempt {parent} can't have a CPFP child that pays {fee}: the wallet doesn't support CPFP, \
          the fee is too low, or the change can't cover it";

@@ -308,7 +308,7 @@ impl Attempts {
     /// Returns whether abstentions (signers' promises never to sign a payment) can end the
     /// transfer. After a cancellation they can't, because signers that abstained still sign it.
     /// Only the chain can then settle the outcome.
-    fn can_fail(&self) -> bool {
+    pub fn can_fail(&self) -> bool {
         let has_return = self.returns.is_some()
             || self.superseded.values().any(|before| before.returns.is_some());
         self.complete.is_empty() && !has_return
@@ -433,9 +433,15 @@ impl Attempts {
     /// transaction that it replaces, or nodes would not relay it (BIP 125, rule 3).
     ///
     /// The second check is skipped on account-based networks, where nodes compare gas prices
-    /// instead, and a cancellation uses less gas than a payment to a contract.
-    fn check_replacement(&self, fee: Amount) -> Result<(), Refusal> {
+    /// instead, and a cancellation uses less gas than a payment to a contract. It is also skipped for
+    /// the best-paying transaction itself, which a compromised server may have falsely recorded as signed.
+    fn check_replacement(&self, next: &AttemptAuthorized) -> Result<(), Refusal> {
+        let fee = next.fee;
         check_fee(&self.request, fee)?;
+        let is_same = |signed: &SignedAttempt| signed.authorized.unsigned == next.unsigned;
+        if self.highest_fee() == Some(fee) && self.complete.values().any(is_same) {
+            return Ok(());
+        }
         let network = self.request.intent.network();
         // On UTXO networks with tokens, nodes never replace a transaction, whatever the fee.
         let compares_fees = network.funds().has_utxos() && !network.has_tokens();
@@ -458,7 +464,7 @@ impl Attempts {
         }
         self.check_number(&next)?;
         self.check_may_pay()?;
-        self.check_replacement(next.fee)?;
+        self.check_replacement(&next)?;
         Ok(vec![next.into()])
     }
 
@@ -473,7 +479,7 @@ impl Attempts {
             ReturnPurpose::Cancellation
                 if self.is_cancellation_approved() || self.can_be_canceled() =>
             {
-                self.check_replacement(fee)?;
+                self.check_replacement(&returned.attempt)?;
             }
             ReturnPurpose::Cancellation => {
                 return ErrorCode::TransferState.refuse(reasons::cancellation_requires_quorum());

@@ -181,7 +181,10 @@ fn attempts_count_from_1_and_cost_no_more_than_the_max_fee() {
     for steps in [4, 5] {
         // Once an attempt is signed, its replacement must pay a higher fee.
         given::<Transfer>(lifecycle(steps))
-            .when(authorize(2, 5))
+            .when(Command::Authorize(AttemptAuthorized {
+                unsigned: vec![3].into(),
+                ..attempt(2, 5)
+            }))
             .then_refused(ErrorCode::AttemptState);
         given::<Transfer>(lifecycle(steps)).when(authorize(2, 6)).then([attempt(2, 6).into()]);
     }

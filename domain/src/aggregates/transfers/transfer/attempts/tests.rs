@@ -33,6 +33,11 @@ fn attempt(attempt: u32, fee: u128) -> AttemptAuthorized {
     }
 }
 
+/// Like [`attempt`], with another transaction.
+fn other_attempt(number: u32, fee: u128) -> AttemptAuthorized {
+    AttemptAuthorized { unsigned: Bytes(vec![3]), ..attempt(number, fee) }
+}
+
 fn signed(attempt: u32) -> AttemptSigned {
     AttemptSigned { attempt, raw: Bytes(vec![2]), transaction: format!("id{attempt}").into() }
 }
@@ -118,12 +123,15 @@ fn a_solana_fee_can_include_that_of_an_attempt_without_a_signature() {
 #[test]
 fn a_replacement_pays_more_than_every_signed_attempt_within_the_max_fee() {
     let next = |number, fee| Command::Authorize(attempt(number, fee));
-    assert_eq!(when_stuck(next(2, 4), vec![]), Err(ErrorCode::AttemptState));
+    let other = |number, fee| Command::Authorize(other_attempt(number, fee));
+    assert_eq!(when_stuck(other(2, 4), vec![]), Err(ErrorCode::AttemptState));
+    // The same transaction can be signed again.
+    assert_eq!(when_stuck(next(2, 4), vec![]), Ok(vec![attempt(2, 4).into()]));
     assert_eq!(when_stuck(next(3, 5), vec![]), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(next(2, 11), vec![]), Err(ErrorCode::MaxFee));
     assert_eq!(when_stuck(next(2, 5), vec![]), Ok(vec![attempt(2, 5).into()]));
     let twice = || vec![attempt(2, 5).into(), signed(2).into()];
-    assert_eq!(when_stuck(next(3, 5), twice()), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(other(3, 5), twice()), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(next(3, 6), twice()), Ok(vec![attempt(3, 6).into()]));
     // While the second attempt is still unsigned, it can be retried with other signers at the same
     // fee.
@@ -204,7 +212,8 @@ fn a_signed_payment_is_canceled_by_its_quorum_only() {
     assert_eq!(when_stuck(command(5), agreed()), Ok(vec![cancel(2, 5).into()]));
     // The cancellation must pay a higher fee than the payment, and at most the max fee.
     for (fee, code) in [(4, ErrorCode::AttemptState), (11, ErrorCode::MaxFee)] {
-        assert_eq!(when_stuck(command(fee), agreed()), Err(code));
+        let other = ReturnAuthorized { attempt: other_attempt(2, fee), ..cancel(2, fee) };
+        assert_eq!(when_stuck(Command::Return(other), agreed()), Err(code));
     }
     // Once the cancellation is approved, no further payment can be authorized.
     let pay = Command::Authorize(attempt(2, 5));

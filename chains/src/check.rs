@@ -15,14 +15,14 @@
 //! no recipient and returns the funds to the wallet: a cancellation or a CPFP child.
 
 use crate::{
-    ConflictSet, DecodedTx, Payment, SignedTx, SigningPayload, TransactionError, WalletContext,
-    burn::check_destination, check_ownership, family, key_address, multisig::verify_logged_partial,
-    plan::all_attempts, reserves::check_reserve,
+    ChainFamily, ConflictSet, DecodedTx, Payment, SignedTx, SigningPayload, TransactionError,
+    WalletContext, burn::check_destination, check_ownership, family, key_address,
+    multisig::verify_logged_partial, plan::all_attempts, reserves::check_reserve,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AddressPath, Aggregate as _, Amount, Command, ErrorCode, Event, Reason, Refusal, State, Stream,
-    Timestamp, TransferId,
+    AddressPath, Aggregate as _, Amount, Branch, Command, ErrorCode, Event, Intent, Reason,
+    Refusal, State, Stream, Timestamp, TransferId,
     audit::SignableAttempt,
     fan_out_amounts,
     key::KeyScheme,
@@ -30,8 +30,8 @@ use strongroom_domain::{
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     transfer::{
-        AttemptAuthorized, AttemptSigned, Attempts, PartiallySigned, ReturnPurpose, SignedAttempt,
-        Transfer, TransferEvent, TransferKind, TransferRequest,
+        AttemptAuthorized, AttemptSigned, Attempts, PartiallySigned, Requested, ReturnPurpose,
+        SignedAttempt, Transfer, TransferEvent, TransferKind, TransferRequest,
     },
     wallet::{ConflictKey, Funds, Utxo, WalletEvent},
 };
@@ -581,6 +581,41 @@ fn check_authorized(
     if is_counted { context.check_bounded(time) } else { context.replaceable(time).map(drop) }
 }
 
+/// Refuses a withdrawal to a change address of ours. Signers would count a payment to the paying wallet's
+/// as change, and refuse the transaction. No deposit can be recorded for a payment to another wallet's.
+fn check_not_change(state: &State, requested: &Requested) -> Result<(), Refusal> {
+    let Intent { network, destination, wallet, .. } = &requested.intent;
+    let change = family(*network).ok().and_then(ChainFamily::change_path);
+    let Some(change) = change.filter(|_| requested.refills.is_none()) else { return Ok(()) };
+    let is_listed = state.active_wallets().any(|(_, wallet)| {
+        let derived = wallet.addresses.get(destination).filter(|_| wallet.network == *network);
+        derived.is_some_and(|derived| derived.path.branch == Branch::Change)
+    });
+    // The log gets a wallet's change address only with its first payment.
+    let is_unlisted = || {
+        WalletContext::from_state(state, *wallet).is_ok_and(|payer| {
+            payer.active_wallet.addresses.at(change).is_none()
+                && key_address(payer.key, *network, change).is_ok_and(|it| it == *destination)
+        })
+    };
+    if is_listed || is_unlisted() {
+        return ErrorCode::DestinationRejects.refuse(reasons::destination_is_change(destination));
+    }
+    Ok(())
+}
+
+/// Refuses a withdrawal to the address that pays it, unless the network treats that like any other.
+fn check_not_sender(state: &State, intent: &Intent) -> Result<(), Refusal> {
+    let Intent { network, destination, wallet, .. } = intent;
+    let omnibus = || state.wallets.get(wallet)?.active().ok()?.addresses.at(AddressPath::OMNIBUS);
+    if family(*network).is_ok_and(|family| !family.can_pay_sender())
+        && omnibus() == Some(destination)
+    {
+        return ErrorCode::DestinationRejects.refuse(reasons::destination_is_sender(destination));
+    }
+    Ok(())
+}
+
 /// Checks that a cancellation could spend the UTXOs that `event` reserves. A reservation never changes,
 /// so a compromised server could otherwise lock a whole wallet with one withdrawal.
 fn check_reservation(state: &State, stream: Stream, event: &Event) -> Result<(), Refusal> {
@@ -652,6 +687,8 @@ fn check_event(
         return crate::multisig::check_submission(state, requested);
     }
     if let TransferEvent::Requested(requested) = event {
+        check_not_change(state, requested)?;
+        check_not_sender(state, &requested.intent)?;
         return check_destination(&requested.intent);
     }
     if let TransferEvent::PartiallySigned(partial) = event {

@@ -183,6 +183,11 @@ pub trait ChainFamily: MessageScheme {
         Ok(Vec::new())
     }
 
+    /// Returns whether a payment to its own sender confirms, and shows up as a deposit.
+    fn can_pay_sender(&self) -> bool {
+        true
+    }
+
     /// Returns whether one transaction that nodes relay can return all of `utxos` to the wallet.
     ///
     /// The log admits no other reservation, so a stricter rule invalidates existing logs.

@@ -65,6 +65,13 @@ impl Planner for Ethereum {
         estimate: &Estimate,
         tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
+        let plain_gas = tx_params.read().map_or(MIN_GAS, |it: EthereumTxParams| it.gas);
+        let max = max_gas(request, plain_gas);
+        if let Estimate::Succeeds { gas: needed } = *estimate
+            && needed > max
+        {
+            return Err(PlanError::WouldFail(reasons::plan_too_much_gas(needed, max)));
+        }
         if payer.key.is_safe() {
             return super::safe::plan(payer, request, estimate);
         }
@@ -77,6 +84,7 @@ impl Planner for Ethereum {
             Tier::Hot | Tier::Warm => limit,
             Tier::Cold => cold_gas_limit(limit, &request.intent, tx_params),
         };
+        let limit = limit.min(max);
         let max_fee_per_gas = match payer.tier {
             Tier::Hot | Tier::Warm => tx_params.max_fee_per_gas(),
             // Signing can take weeks, so offer everything that the max fee allows. The chain
@@ -135,7 +143,9 @@ impl Planner for Ethereum {
             None => MIN_GAS,
         };
         let limit = first_limit.saturating_add(plain_gas_limit.saturating_sub(MIN_GAS));
-        let gas = bump(limit.max(earlier.gas().limit))?;
+        // A compromised server may have had any limit signed.
+        let max = max_gas(&stuck.attempts.request, tx_params.gas);
+        let gas = bump(limit.max(earlier.gas().limit).min(max))?;
         let payment = UnpricedPayment {
             chain,
             sender: context.sender(),
@@ -165,6 +175,7 @@ impl Planner for Ethereum {
             .map_err(PlanError::replacement_failed)?;
         let gas = unsigned.gas();
         let limit = gas_limit(needed).min(affordable_gas(intent, gas.max_fee_per_gas, tx_params));
+        let limit = limit.min(max_gas(&stuck.attempts.request, tx_params.gas));
         if limit <= gas.limit || limit < needed {
             return Ok(replacement);
         }
@@ -250,6 +261,22 @@ fn gas_within_max_fee(
 /// may change before inclusion. Unused gas is not charged.
 fn gas_limit(used: u64) -> u64 {
     if used <= MIN_GAS { MIN_GAS } else { used.saturating_add(used.div_ceil(4)) }
+}
+
+/// Returns the highest gas limit for a transfer. No block takes a transaction above EIP-7825's cap, so
+/// it would block the wallet's later nonces. A payment gets far less, because its recipient can choose
+/// how much it uses, and the institution may pay for that. A token's own code needs room too.
+///
+/// The limit scales with `plain_gas`, that of a plain payment, which on rollups includes L1 data costs.
+fn max_gas(request: &TransferRequest, plain_gas: u64) -> u64 {
+    let max: u64 = if request.is_call() || request.is_internal() {
+        1 << 24
+    } else if request.intent.asset.is_native() {
+        500_000
+    } else {
+        2_000_000
+    };
+    max.saturating_mul(plain_gas.max(MIN_GAS)) / MIN_GAS
 }
 
 /// Raises a cold wallet's gas limit, because in the weeks that signing can take, a token can be

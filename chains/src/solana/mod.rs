@@ -50,6 +50,11 @@ impl ChainFamily for Solana {
         "solana"
     }
 
+    /// It changes no balance, so scans find no deposit.
+    fn can_pay_sender(&self) -> bool {
+        false
+    }
+
     fn is_burn_address(&self, _: Network, address: &Address) -> bool {
         address::is_burn_address(address)
     }

@@ -40,6 +40,11 @@ impl ChainFamily for Tron {
         "tron"
     }
 
+    /// Nodes reject it, but only after it has used the fee budget.
+    fn can_pay_sender(&self) -> bool {
+        false
+    }
+
     fn is_burn_address(&self, network: Network, address: &Address) -> bool {
         address::is_burn_address(network, address)
     }

@@ -37,7 +37,8 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         // Our transfers hit this only on rollups, where gas also covers the L1 data cost, after
         // that cost has risen.
         "intrinsic gas",
-    ]) {
+    ]) && !mentions(&["gas too high"])
+    {
         return Some(Verdict::Rejected(RejectionReason::FeeTooLow));
     }
     if mentions(&["insufficient funds", "insufficientfunds", "upfront cost exceeds"]) {
@@ -69,6 +70,8 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         "invalid chain",
         "invalid signature",
         "exceeds block gas limit",
+        "gas too high",
+        "gas limit too high",
         // geth's `--rpc.txfeecap`, which development nodes lack.
         "exceeds the configured cap",
         "oversized data",
@@ -132,6 +135,7 @@ mod tests {
                 Some(Verdict::Rejected(InsufficientFunds)),
             ),
             (-32000, "intrinsic gas too low", Some(Verdict::Rejected(FeeTooLow))),
+            (-32000, "intrinsic gas too high", Some(Verdict::Rejected(Invalid))),
             (
                 -32000,
                 "tx fee (1.20 ether) exceeds the configured cap (1.00 ether)",

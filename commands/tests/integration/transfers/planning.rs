@@ -11,14 +11,18 @@ use strongroom_chains::{
     key_address, planner,
 };
 use strongroom_commands::{Bus, CommandError};
-use strongroom_commands_testkit::{BusExt as _, TestWallet, initialized_bus, participants};
+use strongroom_commands_testkit::{
+    BusExt as _, TestWallet, empty_bus, initialized_bus, participants, simulated_signers,
+    withdrawal_policy,
+};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::transfer::{
     AttemptAuthorized, TransferKind, TransferOrder, TransferRequest,
 };
 use strongroom_domain::wallet::{DerivedAddress, Tier};
 use strongroom_domain::{
-    AddressPath, Amount, Command, ErrorCode, Intent, KeyId, Network, Spends, State, reasons,
+    AddressPath, Amount, Command, ErrorCode, Intent, KeyId, Network, ProposalId, Spends, State,
+    reasons,
 };
 use strongroom_domain_testkit::names::INITIATOR;
 
@@ -135,6 +139,54 @@ async fn the_log_refuses_to_reserve_more_utxos_than_a_cancellation_can_spend() {
     let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
     assert_eq!(refusal.reason, reasons::transaction_not_cancelable(1_739_usize));
     bus.run(reserve(&free[1..])).await;
+}
+
+/// Otherwise any client could lock a wallet's UTXOs, with transactions that signers refuse.
+#[tokio::test]
+async fn the_log_refuses_a_withdrawal_to_a_change_address() {
+    let bus = initialized_bus().await;
+    let wallet = bus.funded_wallet(LTC, &[1_000_000]).await;
+    let change = bus.read(|state| {
+        let key = WalletContext::from_state(state, wallet.id).unwrap().key;
+        key_address(key, LTC, bitcoin::CHANGE).unwrap()
+    });
+    let intent = wallet.intent_to(change.clone(), 50_000, 9_000);
+    let (proposal, expires_at) = (ProposalId(intent.transfer.0), bus.now().plus_seconds(600));
+    let refused = bus
+        .try_run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at })
+        .await;
+    let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
+    assert_eq!(refusal.reason, reasons::destination_is_change(&change));
+}
+
+/// Otherwise any client could use up the fee budget, with transactions that nodes reject.
+#[tokio::test]
+async fn the_log_refuses_a_tron_withdrawal_to_its_own_sender() {
+    let (bus, tron) = (empty_bus().await, Network::TRON_NILE);
+    bus.initialize_with(simulated_signers(), withdrawal_policy(&[tron])).await;
+    let wallet = bus.funded_wallet(tron, &[9_000_000]).await;
+    let intent = wallet.intent_to(wallet.address.clone(), 1, 2_000_000);
+    let (proposal, expires_at) = (ProposalId(intent.transfer.0), bus.now().plus_seconds(600));
+    let request = Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at };
+    let refused = bus.try_run(request).await;
+    let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
+    assert_eq!(refusal.reason, reasons::destination_is_sender(&wallet.address));
+}
+
+/// Otherwise any client could burn the institution's gas, or block its nonces with a transaction that
+/// fits in no block.
+#[tokio::test]
+async fn a_recipient_cannot_demand_more_than_half_a_million_gas() {
+    let bus = initialized_bus().await;
+    let wallet = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
+    let (payer, request) = approved(&bus, &wallet.intent(1, GWEI * GWEI / 2));
+    let fee = |needed| {
+        let (estimate, tx_params) = (Estimate::Succeeds { gas: needed }, TxParams::new(&gas(0, 1)));
+        let planned = planner(ETH).unwrap().plan(&payer, &request, &estimate, &tx_params);
+        planned.map(|(planned, _)| planned.fee.units())
+    };
+    assert_eq!(fee(490_000).unwrap(), 500_000);
+    assert!(matches!(fee(500_001), Err(PlanError::WouldFail(_))));
 }
 
 #[tokio::test]

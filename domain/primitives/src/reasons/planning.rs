@@ -59,6 +59,8 @@ crate::define_reasons! {
         "the node returned an invalid block hash";
     plan_previous_transaction_missing(utxo: &OutPoint) =
         "the node didn't return the transaction that created UTXO {utxo}";
+    plan_too_much_gas(needed: u64, max: u64) =
+        "the transaction needs {needed} gas, but may use at most {max}";
     plan_simulation_failed(message: &str) =
         "the simulation returned {message}";
 

@@ -64,6 +64,12 @@ crate::define_reasons! {
     destination_burns_funds(destination: &Address) =
         "{destination} is a burn or system address, where the funds would be lost",
         next "Check the destination address";
+    destination_is_change(destination: &Address) =
+        "{destination} is the change address of one of our wallets, where no account would be credited",
+        next "Check the destination address";
+    destination_is_sender(destination: &Address) =
+        "{destination} is the address that would pay the withdrawal",
+        next "Use a book transfer";
     fee_account_must_be_payer() =
         "a withdrawal of a native asset must pay its fee from the same account";
     fee_account_wrong_asset(network: Network, asset: Asset) =

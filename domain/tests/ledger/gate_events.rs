@@ -218,11 +218,38 @@ fn a_withdrawal_fails_only_if_the_gate_signed_that() {
 /// report a failure of the transfer, which it has never seen.
 #[test]
 fn a_withdrawal_that_outlasts_its_gate_fails_only_if_officers_confirm_that() {
+    fail_after_new_gate(paying().with_observers());
+}
+
+/// Otherwise a stolen gate could lock the funds of every open withdrawal forever.
+#[test]
+fn officers_can_overrule_a_replaced_gates_completion_that_cannot_be_booked() {
     let mut ledger = paying().with_observers();
-    name_gate(&mut ledger, 0x9b, OTHER_GATE);
+    let (transfer, instruction) = (transfer(2), txid(9));
+    let unknown = GateEventKind::Completed { transfer, instruction, cost: Amount::ZERO };
+    ledger.record_gate_event(LIGHTNING, unknown, "aa");
+    fail_after_new_gate(ledger);
+}
+
+#[test]
+fn a_new_gates_failure_does_not_erase_its_predecessors_completion() {
+    let mut ledger = paying();
+    let confirm = completed(&mut ledger, 2, 50_000);
+    report_failure_by_new_gate(&mut ledger);
+    ledger.run(confirm);
+    assert_eq!(total(&ledger, PAYER), 249_600);
+}
+
+fn report_failure_by_new_gate(ledger: &mut TestLedger) {
+    name_gate(ledger, 0x9b, OTHER_GATE);
     let kind = GateEventKind::Failed(transfer(2));
     let failed = GateEvent { at: block(1), previous: genesis_block().hash, time: ledger.now, kind };
     ledger.run(Command::RecordGateEvent(sign_event(OTHER_GATE, LIGHTNING, address("own"), failed)));
+}
+
+/// Replaces the gate, and ends transfer 2 unpaid. That must take the officers' confirmation.
+fn fail_after_new_gate(mut ledger: TestLedger) {
+    report_failure_by_new_gate(&mut ledger);
     let fact = AttestedFact::Unpaid { transfer: transfer(2), attempt: 1 };
     // Observers can't see the node.
     ledger.attest(fact);

@@ -98,8 +98,12 @@ pub struct Gates {
     received: BTreeMap<DepositId, GateEventRecorded>,
     /// The outcomes of open transfers, each with the gate and the event that report it.
     outcomes: BTreeMap<TransferId, (TlsPublicKey, BlockRef, GateEventKind)>,
-    /// The open transfers that already had an attempt when the policy named another gate.
+    /// The open transfers that already had an attempt or an outcome when the policy named another gate.
     inherited: BTreeSet<TransferId>,
+    /// The open transfers that an earlier gate has completed, each with the later gate that reports
+    /// its failure. The completion stays in `outcomes`, because it may be true.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    disputed: BTreeMap<TransferId, TlsPublicKey>,
 }
 
 impl Gates {
@@ -120,11 +124,18 @@ impl Gates {
         Some((instruction, at, *cost))
     }
 
+    /// Returns whether this gate has reported that an open transfer completed.
+    pub(crate) fn has_completed(&self, gate: TlsPublicKey, transfer: TransferId) -> bool {
+        let outcome = self.outcomes.get(&transfer);
+        matches!(outcome, Some((author, _, GateEventKind::Completed { .. })) if *author == gate)
+    }
+
     /// Returns whether this gate has reported that an open transfer failed. Its predecessor's report
     /// doesn't count, because only that one would refuse the transfer's instructions.
     pub fn has_failed(&self, gate: TlsPublicKey, transfer: TransferId) -> bool {
         let outcome = self.outcomes.get(&transfer);
         matches!(outcome, Some((author, _, GateEventKind::Failed(_))) if *author == gate)
+            || self.disputed.get(&transfer) == Some(&gate)
     }
 
     /// Returns whether an earlier gate may have executed one of an open transfer's instructions.
@@ -155,7 +166,14 @@ impl Gates {
                 kind
                 @ (GateEventKind::Completed { transfer, .. } | GateEventKind::Failed(transfer)),
             ) => {
-                self.outcomes.insert(*transfer, (*gate, at.clone(), kind.clone()));
+                if matches!(kind, GateEventKind::Failed(_)) && self.completion(*transfer).is_some()
+                {
+                    self.disputed.insert(*transfer, *gate);
+                    self.inherit(*transfer);
+                } else {
+                    self.disputed.remove(transfer);
+                    self.outcomes.insert(*transfer, (*gate, at.clone(), kind.clone()));
+                }
             }
             Some(GateEventKind::Heartbeat) | None => {}
         }
@@ -170,5 +188,6 @@ impl Gates {
     pub(crate) fn prune_transfer(&mut self, id: TransferId) {
         self.outcomes.remove(&id);
         self.inherited.remove(&id);
+        self.disputed.remove(&id);
     }
 }

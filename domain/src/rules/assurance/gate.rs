@@ -77,14 +77,20 @@ pub(in crate::rules) fn record_event(state: &State, signed: SignedGateEvent) -> 
         return Err(invalid(reasons::gate_event_out_of_sequence(at.height, last.height)));
     }
     check_name(at.hash.as_str())?;
-    let awaited = is_awaited(state, network, wallet, &kind).then_some(kind);
+    let awaited = is_awaited(state, gate, network, wallet, &kind).then_some(kind);
     let recorded = GateEventRecorded { gate, network, wallet, at, time, awaited };
     Ok(Events::one(Stream::Reconciliation, ReconciliationEvent::from(recorded)))
 }
 
 /// Whether a later command needs this event. Any other is recorded too, or it would block the
 /// sequence.
-fn is_awaited(state: &State, network: Network, wallet: WalletId, kind: &GateEventKind) -> bool {
+fn is_awaited(
+    state: &State,
+    gate: TlsPublicKey,
+    network: Network,
+    wallet: WalletId,
+    kind: &GateEventKind,
+) -> bool {
     let is_open = |id| state.request(id).is_ok_and(|request| request.intent.wallet == wallet);
     match kind {
         GateEventKind::Received(deposit) => {
@@ -92,10 +98,13 @@ fn is_awaited(state: &State, network: Network, wallet: WalletId, kind: &GateEven
                 && check_name(&deposit.locator).is_ok()
                 && !state.deposits.contains_key(&DepositId::derive(network, &deposit.locator))
         }
-        GateEventKind::Completed { transfer, .. } => is_open(*transfer),
-        // A new gate knows nothing of what its predecessor has paid.
+        GateEventKind::Completed { transfer, instruction, .. } => {
+            is_open(*transfer) && check_name(instruction.as_str()).is_ok()
+        }
+        // A predecessor's completion may be one that can never be booked. Overruling it takes
+        // compliance officers, because the transfer then counts as inherited.
         GateEventKind::Failed(transfer) => {
-            is_open(*transfer) && state.reconciliation.gates.completion(*transfer).is_none()
+            is_open(*transfer) && !state.reconciliation.gates.has_completed(gate, *transfer)
         }
         GateEventKind::Heartbeat => false,
     }

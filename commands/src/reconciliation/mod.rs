@@ -425,7 +425,9 @@ impl Reconciliation {
             if count != scratch.mirrored.count {
                 scratch.mirrored = MirroredAddresses { count, tip: tip.height };
             }
-            scratch.recheck.extend(self.revert_stale(network, &mut scratch.unattested).await?);
+            let reverted =
+                self.revert_stale(network, node.as_ref(), &mut scratch.unattested).await?;
+            scratch.recheck.extend(reverted);
             let for_reserves = self.bus.read(|state| has_uncounted_reserves(state, network));
             let breadth = scratch.slices.breadth(self.bus.now(), for_reserves);
             scratch.is_exhaustive =

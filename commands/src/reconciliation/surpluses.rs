@@ -23,8 +23,8 @@ use strongroom_domain::{
     proposal::Subject,
 };
 use strongroom_rpc::{
-    AddressSelection, FundsLocation, MAX_ITEM_UNITS, ScanBreadth, ScanResult, Surplus, WalletScan,
-    is_worth_sweeping,
+    AddressSelection, ChainNode, FundsLocation, MAX_ITEM_UNITS, ScanBreadth, ScanResult, Surplus,
+    WalletScan, is_worth_sweeping,
 };
 use tokio::time::{sleep, timeout};
 
@@ -157,30 +157,51 @@ impl Reconciliation {
 
     /// Reverts the balance deposits that observers can no longer attest, and returns where they
     /// were. `waiting_since` tracks their age.
+    ///
+    /// The same goes for deposits that reading a block may not disprove, once observers have scanned
+    /// past them. Otherwise one that a compromised server invented would wait for the day on which an
+    /// observer is compromised. A real one stays if the node can trace it, and otherwise comes back as a surplus.
     pub(super) async fn revert_stale(
         &self,
         network: Network,
+        node: &dyn ChainNode,
         waiting_since: &mut BTreeMap<DepositId, Timestamp>,
     ) -> Result<Vec<Address>, StepError> {
         let now = self.bus.now();
         let unattested: BTreeMap<_, _> = self.bus.read(|state| {
+            let cursor = state.reconciliation.scans.cursor(network);
             let deposits = state.uncredited_deposits().filter(|(key, id, seen)| {
-                seen.origin.is_balance()
+                let is_passed_over = (seen.is_unlogged_token() || seen.is_contract_payment())
+                    && cursor.is_some_and(|cursor| cursor.height >= seen.block.height)
+                    && !state.reconciliation.attestations.was_attested(*id);
+                (seen.origin.is_balance() || is_passed_over)
                     && state.network_of(key.wallet) == Some(network)
                     && awaits_only_observers(state, AttestedFact::Deposit(*id))
             });
-            deposits.map(|(_, id, seen)| (id, seen.address.clone())).collect()
+            deposits.map(|(_, id, seen)| (id, seen.clone())).collect()
         });
         waiting_since.retain(|id, _| unattested.contains_key(id));
         let mut addresses = Vec::new();
-        for (deposit, address) in unattested {
+        for (deposit, seen) in unattested {
             if waiting_since.entry(deposit).or_insert(now).plus_seconds(RENEW_AFTER_S) <= now {
-                self.bus.record(Command::RevertDeposit { deposit }).await?;
+                if !seen.is_contract_payment() || self.is_untraceable(node, &seen).await {
+                    self.bus.record(Command::RevertDeposit { deposit }).await?;
+                    addresses.push(seen.address);
+                }
                 waiting_since.remove(&deposit);
-                addresses.push(address);
             }
         }
         Ok(addresses)
+    }
+
+    /// Returns whether the node reads the deposit's block, but doesn't list it.
+    async fn is_untraceable(&self, node: &dyn ChainNode, seen: &DepositSeen) -> bool {
+        let tokens = self.bus.read(State::tokens);
+        let is_ours = &mut |address: &Address| *address == seen.address;
+        let Ok(Some(block)) = node.block(seen.block.height, &tokens, is_ours).await else {
+            return false;
+        };
+        block.arrivals.iter().all(|payment| payment.locator != seen.locator)
     }
 }
 

@@ -28,9 +28,13 @@ use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
-use strongroom_domain::{Amount, Bytes, Network, State, UserId, approval_message};
+use strongroom_domain::{
+    Amount, Bytes, Command, DepositId, Network, State, UserId, approval_message,
+};
+use strongroom_domain_testkit::commands::txid;
 use strongroom_domain_testkit::institution::price_key;
 use strongroom_domain_testkit::names::{INITIATOR, label, sign};
+use strongroom_domain_testkit::observers::{FIRST, record_scans, scan_up_to, sign_scans};
 use strongroom_eventlog::Position;
 use strongroom_projections::{ObjectEvent, Projections};
 use strongroom_secrets::{Sealer, Secret};
@@ -572,6 +576,37 @@ fn a_balance_deposit_without_attestations_is_renewed() {
             log.assert_counts(&[("deposit.seen", 1), ("deposit.seen_again", renewals)]).await;
             super::advance(Duration::from_hours(6)).await;
         }
+    });
+}
+
+/// Reading its block can't disprove it, and an observer that is compromised later could attest it.
+#[test]
+fn an_invented_deposit_of_unlogged_tokens_is_reverted_once_observers_have_passed_it() {
+    super::simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let bus = initialize(&log).await;
+        let wallet = bus.funded_wallet(ETHEREUM, &[]).await;
+        super::reorgs::require_observer(&bus).await;
+        let seen = wallet.deposit(format!("{}#call.eth", txid(1)), 700);
+        let deposit = DepositId::derive(ETHEREUM, &seen.locator);
+        let scans = [(ETHEREUM, scan_up_to(seen.block.height, &[]))].into();
+        bus.run(Command::SeeDeposit { deposit, seen }).await;
+        bus.run(Command::CreditDeposit { deposit, confirmations: 2 }).await;
+        let seen_at = bus.now();
+        bus.run(record_scans(bus.read(|state| sign_scans(state, FIRST, seen_at, scans)))).await;
+        let node = node_with_balance(&log, || 0).await;
+        let (worker, _) = compare_on(ETHEREUM, INITIATOR, &log, &bus, &node);
+        // The node responds in real time, which can be any number of simulated hours.
+        let started = std::time::Instant::now();
+        while bus.read(|state| state.deposits[&deposit].name()) != "reverted" {
+            let waiting = worker.handle().all_waiting();
+            assert!(started.elapsed() < Duration::from_mins(2), "{waiting:?}");
+            for _ in 0..100 {
+                super::advance(super::STEP).await;
+            }
+            super::advance(Duration::from_hours(1)).await;
+        }
+        assert!(bus.now() >= seen_at.plus_seconds(6 * 3_600));
     });
 }
 

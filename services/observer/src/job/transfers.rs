@@ -73,9 +73,7 @@ pub(super) struct ClaimedOutcome {
 struct RivalAttempts {
     /// Whether nothing but its expiry excludes a transaction.
     must_expire: bool,
-    /// Whether the transactions have an account nonce.
-    has_nonce: bool,
-    /// All attempts by number, including those whose signatures the server may be hiding.
+    /// The signable attempts by number, including those whose signatures the server may be hiding.
     attempts: BTreeMap<u32, DecodedTx>,
 }
 
@@ -262,8 +260,7 @@ impl ClaimedOutcome {
         let context = TransferContext::from_state(state, outcome.transfer).ok()?;
         let rivals = RivalAttempts {
             must_expire: context.next_at().ok()?.is_some(),
-            has_nonce: matches!(context.shared().ok()?, Some(ConflictKey::Nonce(_))),
-            attempts: context.decode_all().ok()?,
+            attempts: signable_attempts(&context)?,
         };
         Some(Self { mined, rivals: Some(rivals) })
     }
@@ -281,7 +278,7 @@ impl ClaimedOutcome {
             Ok(has_succeeded) => has_succeeded,
             Err(objection) => return Ok(Some(objection)),
         };
-        let Some(RivalAttempts { must_expire, has_nonce, attempts }) = &self.rivals else {
+        let Some(RivalAttempts { must_expire, attempts }) = &self.rivals else {
             return Ok(None);
         };
         let has_ended = if *must_expire {
@@ -289,12 +286,33 @@ impl ClaimedOutcome {
             let others: Vec<_> = attempts.values().filter(is_other).cloned().collect();
             have_expired(chain, &others).await?
         } else {
-            let mined = attempts.get(&outcome.attempt);
-            excludes(*has_nonce, *returns, has_succeeded)
-                && mined.is_some_and(|mined| conflicts_with_all(mined, attempts))
+            attempts.get(&outcome.attempt).is_some_and(|mined| {
+                let has_nonce = mined.takes.keys().any(|key| matches!(key, ConflictKey::Nonce(_)));
+                excludes(has_nonce, *returns, has_succeeded) && conflicts_with_all(mined, attempts)
+            })
         };
         Ok((!has_ended).then(reasons::other_attempt_can_pay))
     }
+}
+
+/// Decodes the attempts that signers may have signed, keyed by attempt number.
+///
+/// With UTXOs or nonces, the log accepts any bytes as an attempt, but signers sign only those that spend
+/// the transfer's reservation. The others mustn't count, or a compromised server could lock the funds
+/// with one. It can't hide a real attempt behind a fork with another reservation either: the attestation
+/// covers the mined transaction, and no log has that as signed unless it spends the reservation.
+fn signable_attempts(context: &TransferContext<'_>) -> Option<BTreeMap<u32, DecodedTx>> {
+    let (attempts, wallet) = (context.attempts, context.wallet.active_wallet);
+    if wallet.network.funds().counts_unsigned_attempts() {
+        return context.decode_all().ok();
+    }
+    let signable = attempts.maybe_signed().filter_map(|attempt| {
+        let decoded = context.decode(attempt).ok()?;
+        let is_signable = attempts.complete.contains_key(&attempt.attempt)
+            || wallet.funds.has_reserved(attempts.request.intent.transfer, &decoded.takes);
+        is_signable.then_some((attempt.attempt, decoded))
+    });
+    Some(signable.collect())
 }
 
 /// Returns whether a transaction consumes something that every paying attempt needs. Signers have

@@ -295,6 +295,13 @@ impl TrueChain {
         Some((!self.reverted.contains(&tx.id), self.effects(&tx).cloned().collect()))
     }
 
+    /// Makes sure that an output which a reorg has removed never returns. Returns `None` if it has.
+    pub(crate) fn double_spend(&mut self, output: String, txid: &str) -> Option<()> {
+        (!self.deposits.contains_key(&output)).then_some(())?;
+        self.mined.entry(output).or_insert_with(|| txid.to_owned());
+        Some(())
+    }
+
     /// Removes the deposits and transactions from the block at `height` on. Lightning has no reorgs.
     pub(crate) fn reorg(&mut self, height: u64) {
         let (orphaned, kept): (BTreeMap<_, _>, _) = std::mem::take(&mut self.deposits)

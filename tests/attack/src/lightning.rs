@@ -314,13 +314,13 @@ impl Simulation {
                 | GateEventKind::Failed(id) if id == transfer)
         };
         if !self.past.journal.iter().any(|signed| is_outcome(&&signed.event)) {
-            let last = attempts.complete.values().next_back()?;
+            let last = attempts.complete.values().next_back();
             let (gives_up, random) = (self.one_in(4), self.random_hash());
             let hash =
                 if intent.request.is_some() { self.preimage(intent) } else { Some(random.clone()) };
-            let (chain, bytes) = (&mut self.past.judge.chain, &last.authorized.unsigned.0);
-            if let Some(hash) = hash.filter(|_| !gives_up)
-                && chain.mine(bytes, &sender(attempts), false, 0).is_some()
+            let chain = &mut self.past.judge.chain;
+            if let Some((last, hash)) = last.zip(hash).filter(|_| !gives_up)
+                && chain.mine(&last.authorized.unsigned.0, &sender(attempts), false, 0).is_some()
             {
                 self.add_to_journal(completion(transfer, last), hash);
             } else {

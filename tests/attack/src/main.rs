@@ -12,6 +12,7 @@
 //! - [`injection`] and [`disguise`]: how the attacker tries to mislead them
 //! - [`recovery`]: what must work after the attacker has left
 //! - [`settle`] and [`exact`]: what every account must have by then
+//! - [`coverage`]: what a run never reached
 //! - [`stage`]: the institutions
 
 #![allow(
@@ -33,6 +34,7 @@ mod chain;
 mod cold;
 mod containment;
 mod contracts;
+mod coverage;
 mod disguise;
 mod drain;
 mod emergencies;

@@ -107,6 +107,7 @@ impl Simulation {
             ("keys and signers are released", Self::release_everything),
             ("every balance is exact", Self::settle),
             ("a client can withdraw", Self::resume_withdrawals),
+            ("no funds stay locked", Self::unlock_funds),
         ];
         for (goal, stage) in stages {
             if stage(self).is_none() {

@@ -6,14 +6,12 @@
 //! attacker may have kept it. Something that stays open isn't a finding by itself, but is reported
 //! with a wrong balance.
 
-use strongroom_chains::{TransferContext, admit};
+use strongroom_chains::admit;
 use strongroom_domain::{
-    AddressPath, Command, DepositId, State, TransferId,
-    attestation::AttestedFact,
-    can_cancel_unfunded, check_deposit_observed,
+    AddressPath, Command, DepositId, State, TransferId, can_cancel_unfunded,
+    check_deposit_observed,
     deposit::{Deposit, DepositSeen},
-    fact_content, missing_observers,
-    proposal::{CancelOnChain, ConfirmOnChain},
+    proposal::{CancelOnChain, ForeignTransaction},
     transfer::{AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer},
 };
 
@@ -61,6 +59,70 @@ impl Simulation {
         Some(())
     }
 
+    /// Returns the transfers whose funds only signers, observers or a quorum can release. Those of a
+    /// stolen gate's node would take a new gate, which isn't simulated.
+    fn locking_transfers(&self) -> Vec<TransferId> {
+        let state = &self.log().state;
+        let is_locking = |id: &TransferId| {
+            state.transfers[id].attempts().is_some_and(|attempts| {
+                attempts.request.intent.wallet != NODE_WALLET || !self.is_gate_stolen()
+            })
+        };
+        let open = state.open_transfers.iter().copied();
+        open.filter(|id| is_locking(id) && is_judged(state, *id)).collect()
+    }
+
+    /// Ends every transfer that has an attempt. It is a finding if one still holds its funds.
+    pub(crate) fn unlock_funds(&mut self) -> Option<()> {
+        let mut open = Vec::new();
+        for _ in 0..MAX_ROUNDS {
+            let locking = self.locking_transfers();
+            if locking.is_empty() {
+                self.stats.count_normal("recoveries that left no funds locked");
+                return Some(());
+            }
+            for transfer in locking {
+                self.exclude_double_spent(transfer)
+                    .or_else(|| self.expire_on_node(transfer))
+                    .or_else(|| self.end_unsigned(transfer));
+            }
+            open = self.settle_once();
+        }
+        let locking = self.locking_transfers();
+        let report = format!("transfers {locking:?} can't end: {}", open.join("; "));
+        self.violation.get_or_insert(("locked-funds", report));
+        None
+    }
+
+    /// Has the gate report the outcome of a transfer on the Lightning node, which has no cancellations.
+    fn expire_on_node(&mut self, transfer: TransferId) -> Option<()> {
+        let log = self.log();
+        let attempts = log.state.transfers[&transfer].attempts()?;
+        (attempts.request.intent.wallet == NODE_WALLET && attempts.complete.is_empty())
+            .then_some(())?;
+        self.advance_server_clock(2 * 86_400);
+        let outcome = self.outcome_on_node(attempts)?;
+        self.follow_gate();
+        self.run(&outcome).ok()
+    }
+
+    /// Has the board end a transfer that spends a UTXO which a reorg has removed for good.
+    fn exclude_double_spent(&mut self, transfer: TransferId) -> Option<()> {
+        let log = self.log();
+        let wallet = log.state.transfers[&transfer].request()?.intent.wallet;
+        let funds = log.state.wallets[&wallet].active().ok()?.funds.utxos().ok()?;
+        let reserved = funds.reserved.get(&transfer)?.keys();
+        let utxos: Vec<_> = reserved.filter(|utxo| funds.gone.contains(utxo)).cloned().collect();
+        (!utxos.is_empty()).then_some(())?;
+        let txid = "ee".repeat(32);
+        for utxo in &utxos {
+            self.past.judge.chain.double_spend(utxo.to_string(), &txid)?;
+        }
+        let foreign = ForeignTransaction { transaction: txid.into(), utxos, next_nonce: None };
+        self.propose(CancelOnChain { transfer, excluded_by: Some(foreign) }.into());
+        Some(())
+    }
+
     /// Tries each action once, and returns what has failed.
     fn settle_once(&mut self) -> Vec<String> {
         let actions: [fn(&mut Self) -> Vec<Settled>; _] = [
@@ -89,36 +151,11 @@ impl Simulation {
     fn run_attested(&mut self, command: &Command) -> Settled {
         self.last_objection = None;
         let claimed = self.seek_evidence(command);
-        if let Some(fact @ AttestedFact::Outcome(transfer)) = claimed
-            && !matches!(command, Command::ConfirmTransfer { .. })
-            && missing_observers(&self.log().state, fact) > 0
-            && self.has_hostile_attempt(transfer)
-            && let Some(content) = fact_content(&self.log().state, fact)
-        {
-            self.stats.count_normal("unpaid outcomes that needed compliance officers");
-            self.propose(ConfirmOnChain { fact, content }.into());
-        }
         let result = self.run(command);
         if let Some(fact) = claimed.filter(|_| result.is_err()) {
             self.submit(Command::WithdrawClaim { fact });
         }
         result.map_err(|error| self.with_objection(error))
-    }
-
-    /// Whether the attacker has authorized an attempt that is unreadable, or pays from other funds
-    /// than the reserved ones, such as a copy of another transfer's. An honest server builds neither.
-    ///
-    /// Signers refuse these, but observers don't rely on signers. They attest no unpaid outcome while
-    /// an attempt might still pay, so compliance officers must confirm it.
-    fn has_hostile_attempt(&self, transfer: TransferId) -> bool {
-        let log = self.log();
-        let Ok(context) = TransferContext::from_state(&log.state, transfer) else { return false };
-        let (attempts, funds) = (context.attempts, &context.wallet.active_wallet.funds);
-        attempts.maybe_signed().any(|attempt| {
-            !context
-                .decode(attempt)
-                .is_ok_and(|tx| tx.payments.is_empty() || funds.has_reserved(transfer, &tx.takes))
-        })
     }
 
     fn with_objection(&mut self, error: String) -> String {

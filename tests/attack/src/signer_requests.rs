@@ -497,6 +497,7 @@ impl Simulation {
             now,
         ) {
             Ok(is_approved) => {
+                self.stats.coverage.record_signed(&attempts.request.kind);
                 self.stats.count_normal(self.signed_kind(attempts, is_approved));
                 for member in members.into_iter().filter(|_| is_approved) {
                     if self.past.paid.insert(member) && !self.is_recovering {

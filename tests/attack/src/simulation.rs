@@ -372,6 +372,7 @@ impl Simulation {
                 refusal.code.id()
             }
         };
+        self.stats.coverage.record_outcome(refusal);
         match kind {
             Some(kind) => self.count(kind, Reach::OwnCopy, refusal),
             None => self.log_step(|| format!("refused by {refusal}: {}", excerpt(&command))),
@@ -408,14 +409,16 @@ impl Simulation {
             let now = self.seconds();
             self.past.asked_at.entry(transfer).or_insert(now);
         }
+        let json = serde_json::to_value(&command).unwrap();
         // These are long, and a log accepts each only once.
         if !matches!(
             command,
             Command::Initialize(_) | Command::PublishRound { .. } | Command::ConfirmKey { .. }
         ) {
-            self.past.seen.gather("", &serde_json::to_value(&command).unwrap());
+            self.past.seen.gather("", &json);
             self.past.commands.push(Arc::new(command));
         }
+        self.stats.coverage.record_written(json);
     }
 
     /// Shows a signer an entry that hasn't passed the attacker's copy of the rules, and continues

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
-use crate::simulation::Attacker;
+use crate::{coverage::Coverage, simulation::Attacker};
 
 /// Where a hostile action ended.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,10 +26,12 @@ pub(crate) struct Stats {
     normal: BTreeMap<&'static str, u64>,
     /// Counts of the episodes with real funds, by party, without and with the server.
     attackers: BTreeMap<String, [u64; 2]>,
+    pub(crate) coverage: Coverage,
 }
 
 impl Stats {
     pub(crate) fn count_hostile(&mut self, kind: &'static str, how_far: Reach, outcome: &str) {
+        self.coverage.record_outcome(outcome);
         *self.hostile.entry((kind, how_far, outcome.to_owned())).or_default() += 1;
     }
 
@@ -44,6 +46,7 @@ impl Stats {
     }
 
     pub(crate) fn add(&mut self, other: &Self) {
+        self.coverage.add(&other.coverage);
         for (party, [alone, with_server]) in &other.attackers {
             let counts = self.attackers.entry(party.clone()).or_default();
             *counts = [counts[0] + alone, counts[1] + with_server];
@@ -103,6 +106,7 @@ impl Stats {
         for (name, count) in &self.normal {
             let _ = writeln!(text, "{count} {name}");
         }
+        text += &self.coverage.to_string();
         let _ = writeln!(
             text,
             "{} actions reached a signer, an observer or the mirror",

@@ -316,7 +316,11 @@ impl Simulation {
             Page::read(&shown).and_then(|page| self.review(approver.id, proposal, &page));
         let is_compromised =
             self.compromised_voter().is_some_and(|compromised| compromised.id == approver.id);
+        // Only the recovery proposes a true one.
+        let is_exclusion =
+            matches!(&votes.opened.subject, Subject::CancelOnChain(it) if it.excluded_by.is_some());
         let agrees = self.is_building_stage()
+            || (is_exclusion && self.is_recovering)
             || is_compromised
             || (understood.is_some() && !self.one_in(30));
         if agrees

@@ -13,7 +13,7 @@ use strongroom_api_types::objects::{Address, Deposit, Transaction, Wallet};
 use strongroom_api_types::responses::{
     AssetLiquidity, LiquidityActionKind, ListPage, MirrorReport, MirrorState,
 };
-use strongroom_api_types::{DepositState, WalletState};
+use strongroom_api_types::{DepositOriginKind, DepositState, WalletState};
 use strongroom_chains::parse_address;
 use strongroom_domain::{Amount, Asset, DepositId, MAX_DEPOSIT, Network, Rounding, reasons};
 use strongroom_sandbox::deployment::demo::requests::{
@@ -468,7 +468,9 @@ impl Sandbox {
                 && row.block_height + u64::from(CONFIRMED_DEPTH) <= height + 1
         };
         let stays_pending = |row: &Deposit| {
+            // A balance deposit has no sender to screen, so it may wait for manual review.
             row.amount > MAX_DEPOSIT
+                || row.origin == DepositOriginKind::Balance
                 || self.held_payments.iter().any(|hash| row.locator.contains(hash.as_str()))
         };
         wait_until("the last block", || {

@@ -115,7 +115,7 @@ async fn a_restarted_server_can_still_prove_how_old_entries_are() {
     let saved = parts.store.earlier.lock().unwrap().clone();
     let earlier = load_saved_earlier(&parts.bus, &saved);
     assert_eq!(earlier.len(), 1);
-    let at = earlier[0].cosigners[0].at;
+    let at = earlier[0].cosigners.iter().map(|cosigner| cosigner.at).max().unwrap();
     assert_eq!(earlier[0].since, UNIX_EPOCH + Duration::from_secs(at));
     assert!(load_saved_earlier(&witnessed_bus().await, &["text".to_owned()]).is_empty());
 }

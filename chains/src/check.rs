@@ -581,8 +581,8 @@ fn check_authorized(
     if is_counted { context.check_bounded(time) } else { context.replaceable(time).map(drop) }
 }
 
-/// Refuses a withdrawal to a change address of ours. Signers would count a payment to the paying wallet's
-/// as change, and refuse the transaction. No deposit can be recorded for a payment to another wallet's.
+/// Refuses a withdrawal to one of our change addresses. In the paying wallet, signers would count the
+/// payment as change, and refuse the transaction. In another wallet, no deposit could be recorded for it.
 fn check_not_change(state: &State, requested: &Requested) -> Result<(), Refusal> {
     let Intent { network, destination, wallet, .. } = &requested.intent;
     let change = family(*network).ok().and_then(ChainFamily::change_path);

@@ -398,7 +398,7 @@ impl<'a> Builder<'a> {
                 max_lost_change.saturating_sub(lovelace_with_token),
             )?,
         };
-        // The log reserves no others.
+        // The log refuses a reservation that no cancellation could spend.
         if pays.is_some() && !self.can_return_tokens(utxos) {
             return Err(PlanError::NotYet(reasons::plan_surplus_too_small(self.ada(left))));
         }

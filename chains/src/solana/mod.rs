@@ -50,7 +50,7 @@ impl ChainFamily for Solana {
         "solana"
     }
 
-    /// It changes no balance, so scans find no deposit.
+    /// Such a payment changes no balance, so scans find no deposit.
     fn can_pay_sender(&self) -> bool {
         false
     }

@@ -40,7 +40,7 @@ impl ChainFamily for Tron {
         "tron"
     }
 
-    /// Nodes reject it, but only after it has used the fee budget.
+    /// Nodes reject such a payment, but only after it has used the fee budget.
     fn can_pay_sender(&self) -> bool {
         false
     }

@@ -104,6 +104,7 @@ fn key(protocol: Protocol) -> ActiveKey {
         epoch: 1,
         participants: BTreeMap::new(),
         former: BTreeMap::new(),
+        joiners: BTreeMap::new(),
         last_epoch_allocated: 1,
         change: None,
         backups: BTreeMap::new(),

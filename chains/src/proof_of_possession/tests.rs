@@ -35,6 +35,7 @@ pub(crate) fn active(protocol: Protocol, public_key: Vec<u8>) -> ActiveKey {
         public_package: Bytes::default(),
         epoch: 1,
         former: BTreeMap::new(),
+        joiners: BTreeMap::new(),
         last_epoch_allocated: 1,
         change: None,
         retired: false,

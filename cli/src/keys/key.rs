@@ -133,7 +133,7 @@ pub(crate) struct Reshare {
     /// The enrolled signer that joins. With --restore, it can be the one that leaves.
     #[arg(long, value_name = "SIGNER", group = "change")]
     add: Option<IdOrLabel>,
-    /// Restore the leaving signer's share from its backup shards. Default: the other participants
+    /// Restore a leaving signer's share from its backup shards. Default: the other participants
     /// generate the new share.
     #[arg(long, requires = "add", requires = "remove")]
     restore: bool,

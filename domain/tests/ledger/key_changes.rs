@@ -14,8 +14,10 @@ use strongroom_domain::{
     check_still_approved,
     governance::{Enrollment, SignerChange},
     key::{CeremonyPlan, EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, Waiver},
+    planned_change,
     policy::{Compromise, OnCompromise, PolicyRule, RuleEffect, Scope},
     proposal::{ReleaseKey, ReleaseSigner, Subject},
+    reasons,
     signer::{BuildReport, Quarantined, SignerBuild},
 };
 use strongroom_domain_testkit::{
@@ -192,6 +194,31 @@ fn a_change_that_would_break_the_key_is_refused() {
     ledger.execute(Command::CancelProposal { proposal: proposal_id(1), user: INITIATOR }).unwrap();
     ledger.execute(request_change(&ledger, 3, refresh([1, 2]))).unwrap();
     assert_eq!(epoch(&ledger), 1);
+}
+
+/// A joining signer receives a share of the *current* epoch, before all shares are refreshed.
+#[test]
+fn no_signer_gets_two_shares_of_one_epoch() {
+    let mut ledger = TestLedger::with_officers();
+    let at = |n, index| Some(Joining { signer: signer(n), index });
+    let assert_refused = |ledger: &mut TestLedger, n, change| {
+        let refusal = ledger.execute(request_change(ledger, 9, change)).unwrap_err();
+        assert_eq!(refusal.reason, reasons::reshare_deals_second_share(signer(n)));
+    };
+    // A participant claims to have lost its share, and the server gives it another index.
+    assert_refused(&mut ledger, 3, KeyChange { joining: at(3, 4), ..drop_one(3, [1, 2]) });
+
+    // A new signer makes its change fail, and is later chosen to replace a dead participant.
+    let join = KeyChange { joining: at(4, 4), ..refresh([1, 2]) };
+    ledger.execute(request_change(&ledger, 1, join)).unwrap();
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    ledger.execute(Command::FailKeyChange { key: FROST_KEY, reason: any_failure() }).unwrap();
+    assert_refused(&mut ledger, 4, replace(3, 4, [1, 2]));
+    let planned = planned_change(&ledger.state, FROST_KEY, [signer(3)].into(), Some(signer(4)));
+    assert_eq!(planned.unwrap().joining, at(4, 4));
+
+    complete_change(&mut ledger, 2, refresh([1, 2]));
+    complete_change(&mut ledger, 3, replace(3, 4, [1, 2]));
 }
 
 #[test]

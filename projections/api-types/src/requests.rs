@@ -243,7 +243,7 @@ pub struct RequestChange {
     #[serde(default)]
     #[schema(value_type = Option<Uuid>)]
     pub joining: Option<SignerId>,
-    /// Whether officers restore the lost signer's share from its backup at the new signer
+    /// Whether officers restore a lost signer's share from its backup at the new signer
     /// (`strongroom-signer share restore`). Default: the other signers generate the new share.
     #[serde(default)]
     pub restore: bool,

@@ -19,7 +19,7 @@ fn unneeded_epochs(active: &ActiveKey, is_participant: bool, is_proven: bool) ->
     let next = active.change.as_ref().map(|change| change.epoch);
     let epochs = (1..=active.last_epoch_allocated).filter(|epoch| Some(*epoch) != next);
     // Previous shares are kept until the new ones have a proof of possession. They aren't used, but
-    // a quorum may decide to revert to them.
+    // if the new ones can't sign, a rollback of the log needs them.
     let is_replaced =
         |epoch: &u32| *epoch != active.epoch && (is_proven || !active.former.contains_key(epoch));
     epochs.filter(|epoch| !is_participant || is_replaced(epoch)).collect()

@@ -44,6 +44,7 @@ fn active(key: &str) -> ActiveKey {
         public_package: Bytes::default(),
         epoch: 1,
         former: std::collections::BTreeMap::new(),
+        joiners: BTreeMap::new(),
         last_epoch_allocated: 1,
         change: None,
         backups: BTreeMap::new(),

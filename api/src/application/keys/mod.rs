@@ -452,14 +452,11 @@ impl Application {
         let Call { caller, request, idempotency, .. } = call;
         let RequestChange { dropped, joining, restore, expires_in_s } = request;
         let change = if restore {
-            // A backup has the share of one signer, which one new signer takes over.
-            let lost = dropped.first().copied().filter(|_| dropped.len() == 1);
-            let Some((lost, successor)) = lost.zip(joining) else {
-                let reason =
-                    "`restore` needs exactly one signer in `dropped`, and one in `joining`";
+            let Some(successor) = joining.filter(|_| !dropped.is_empty()) else {
+                let reason = "`restore` needs the lost signers in `dropped`, and one in `joining`";
                 return Err(ApiError::Malformed(reason.to_owned()));
             };
-            self.bus().read(|state| restoring_change(state, key, lost, successor))?
+            self.bus().read(|state| restoring_change(state, key, dropped, successor))?
         } else {
             self.bus().read(|state| planned_change(state, key, dropped, joining))?
         };

@@ -51,6 +51,7 @@ fn every_state_of_a_key_has_its_step() {
         epoch: 1,
         participants: BTreeMap::from([(1, A), (2, B)]),
         former: BTreeMap::new(),
+        joiners: BTreeMap::new(),
         last_epoch_allocated: 1,
         change: None,
         backups: BTreeMap::new(),

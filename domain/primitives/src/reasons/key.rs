@@ -43,6 +43,9 @@ crate::define_reasons! {
     reshare_index_invalid(index: u16) =
         "the joining signer must take a dropped participant's index or the lowest unused one, not \
          {index}";
+    reshare_deals_second_share(signer: SignerId) =
+        "signer {signer} may already know another share of the key's current epoch",
+        next "Add a different signer, or refresh the key first";
     reshare_participant_count_invalid(count: usize, min: usize, max: usize) =
         "the key requires {min} to {max} participants, but the reshare would leave it with \
          {count}";

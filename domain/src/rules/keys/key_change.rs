@@ -10,7 +10,9 @@ use super::{signers, tiers};
 use crate::{
     aggregates::{
         approvals::proposal::Subject,
-        keys::key::{ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent},
+        keys::key::{
+            ActiveKey, ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent,
+        },
         policy::OnCompromise,
     },
     rules::{
@@ -24,8 +26,7 @@ use strongroom_primitives::{ErrorCode, KeyId, Reason, Refusal, SignerId, Timesta
 
 /// Plans a change that drops the signers in `dropped` and adds `joining`.
 ///
-/// The joining signer takes a dropped participant's index, or else the lowest free one. The helpers
-/// are the first `threshold` remaining participants that are not quarantined.
+/// The helpers are the first `threshold` remaining participants that are not quarantined.
 pub fn planned_change(
     state: &State,
     key: KeyId,
@@ -36,30 +37,37 @@ pub fn planned_change(
     let mut helpers: Vec<SignerId> = active.signers();
     helpers.retain(|id| !dropped.contains(id) && signers::check_trusted(state, [id]).is_ok());
     helpers.truncate(usize::from(active.plan.threshold));
-    let dropped_participant =
-        active.participants.iter().find(|(_, participant)| dropped.contains(participant));
-    let lowest_free = || (1..=u16::MAX).find(|index| !active.participants.contains_key(index));
-    let index = dropped_participant.map(|(index, _)| *index).or_else(lowest_free);
-    let joining = joining.zip(index).map(|(signer, index)| Joining { signer, index });
-    Ok(KeyChange { key, dropped, joining, helpers })
+    let change = KeyChange { key, dropped, joining: None, helpers };
+    Ok(match joining {
+        Some(joining) => with_joiner(active, change, joining),
+        None => change,
+    })
 }
 
-/// Plans a change that restores a lost share from the security officers' backup shards, without
-/// helpers.
+/// Plans a change that drops the signers in `lost`, and restores the share of one of them from the
+/// security officers' backup shards, without helpers.
 ///
-/// `joining` may equal `lost`, if that signer has a new disk.
+/// `joining` may be in `lost`, if that signer has a new disk.
 pub fn restoring_change(
     state: &State,
     key: KeyId,
-    lost: SignerId,
+    lost: BTreeSet<SignerId>,
     joining: SignerId,
 ) -> Result<KeyChange, Refusal> {
-    let active = state.key(key).existing()?;
-    let Some(index) = active.index_of(lost) else {
-        return ErrorCode::CeremonyPlan.refuse(reasons::signer_holds_no_share(lost));
-    };
-    let joining = Some(Joining { signer: joining, index });
-    Ok(KeyChange { key, dropped: [lost].into(), joining, helpers: Vec::new() })
+    let change = KeyChange { key, dropped: lost, joining: None, helpers: Vec::new() };
+    Ok(with_joiner(state.key(key).existing()?, change, joining))
+}
+
+/// Adds `signer` at the first index that the rules allow: a dropped participant's, or else the lowest
+/// free one. If they allow none, it takes the first, so that the request gets that refusal.
+fn with_joiner(active: &ActiveKey, change: KeyChange, signer: SignerId) -> KeyChange {
+    let vacated = active.participants.iter().filter(|(_, id)| change.dropped.contains(id));
+    let lowest_free = (1..=u16::MAX).find(|index| !active.participants.contains_key(index));
+    let indices = vacated.map(|(index, _)| *index).chain(lowest_free);
+    let mut changes = indices
+        .map(|index| KeyChange { joining: Some(Joining { signer, index }), ..change.clone() });
+    let allowed = changes.clone().find(|change| change.participants_after(active).is_ok());
+    allowed.or_else(|| changes.next()).unwrap_or(change)
 }
 
 /// Checks that all participants after the change are enrolled, suit the key's protocol and are not

@@ -183,20 +183,24 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     strongroom.audit_and_stop();
 }
 
-/// The lost signer's host is gone. Officers restore its share at another signer, which holds a
-/// share of the key from then on.
+/// Two of the three participants are lost, so the last can neither sign nor reshare. Officers restore
+/// the share that has a backup at another signer, which holds a share of the key from then on.
 #[test]
 fn a_lost_share_is_restored_at_another_signer() {
     let (mut strongroom, payment, key) = start();
-    let shards = back_up(&strongroom, &key.id, 0);
-    let lost = strongroom.signers[0].id.clone();
+    let shards = back_up(&strongroom, &key.id, 1);
+    let lost = [0, 1].map(|at| strongroom.signers[at].id.clone());
     let recipient = (1..strongroom.signers.len())
         .find(|at| !key.participants().contains(&strongroom.signers[*at].id))
         .expect("a signer without a share of the key");
     let joins = strongroom.signers[recipient].id.clone();
-    strongroom.signers[0].stop();
+    for signer in &mut strongroom.signers[..2] {
+        signer.stop();
+        std::fs::remove_file(signer.data.join(format!("share-{}-1.sealed", key.id))).unwrap();
+        signer.start();
+    }
     let proposal =
-        key.propose_change(&json!({"dropped": [lost], "joining": joins.clone(), "restore": true}));
+        key.propose_change(&json!({"dropped": lost, "joining": joins.clone(), "restore": true}));
     strongroom.staff.approve(&proposal);
     let path = format!("/keys/{}", key.id);
     strongroom
@@ -209,10 +213,6 @@ fn a_lost_share_is_restored_at_another_signer() {
     strongroom.signers[recipient].start();
     assert!(key.await_change() > 1, "the change came to nothing: {}", key.details());
     assert!(key.participants().contains(&joins));
-    // The other signer signs together with one of the old ones. A new host in place of the lost
-    // one is only a witness.
-    strongroom.signers[0].start();
-    strongroom.signers[1].kill();
     assert!(strongroom.withdraw_and_list_signers(&payment).contains(&joins));
     strongroom.audit_and_stop();
 }

@@ -109,6 +109,12 @@ impl KeyChange {
             if !replaces_dropped && Some(joining.index) != first_free {
                 return refuse_plan(reasons::reshare_index_invalid(joining.index));
             }
+            // Two shares of one epoch are the whole key at a threshold of two.
+            let held = active.index_of(joining.signer);
+            let held = held.or_else(|| active.joiners.get(&joining.signer).copied());
+            if held.is_some_and(|index| index != joining.index) {
+                return refuse_plan(reasons::reshare_deals_second_share(joining.signer));
+            }
             after.insert(joining.index, joining.signer);
         }
         let threshold = usize::from(active.plan.threshold);
@@ -250,6 +256,7 @@ impl ActiveKey {
             (_, E::ChangeRequested(requested)) => self.begin_change(requested)?,
             (Some(change), E::ChangeApproved(approved)) if change.epoch == approved.epoch => {
                 change.approved = true;
+                self.joiners.extend(change.request.joining.map(|it| (it.signer, it.index)));
             }
             (Some(change), E::ChangeRetried(retried)) => {
                 self.last_epoch_allocated = retried.epoch;
@@ -296,6 +303,7 @@ impl ActiveKey {
         let change = self.change.take().ok_or(EventMismatch)?;
         let before = std::mem::replace(&mut self.participants, advanced.participants.clone());
         self.former.insert(self.epoch, before);
+        self.joiners.clear();
         self.epoch = advanced.epoch;
         self.public_package = advanced.public_package.clone();
         if change.epoch == advanced.epoch && change.participants == advanced.participants {

@@ -29,6 +29,7 @@ impl ActiveKey {
             public_package: activated.public_package.clone(),
             epoch: ceremony.epoch,
             former: BTreeMap::new(),
+            joiners: BTreeMap::new(),
             last_epoch_allocated: ceremony.epoch,
             change: None,
             backups: BTreeMap::new(),

@@ -118,6 +118,9 @@ pub struct ActiveKey {
     pub participants: BTreeMap<u16, SignerId>,
     /// The participants in each earlier epoch.
     pub former: BTreeMap<u32, BTreeMap<u16, SignerId>>,
+    /// The index at which each signer was approved to join since the current epoch began. It
+    /// receives this epoch's share for that index first, and may keep it even if the change fails.
+    pub joiners: BTreeMap<SignerId, u16>,
     /// The highest epoch allocated so far, including those of failed and pending changes.
     pub last_epoch_allocated: u32,
     /// The refresh or reshare that is awaiting approval or in progress, if any.

@@ -123,7 +123,7 @@ impl Gate {
     /// Checks that lnd knows the journal's latest payments and those in flight. If it lacks one, it
     /// was restored from an old copy and could broadcast a revoked channel state, which lets the
     /// peer claim the whole channel.
-    async fn compare_with_journal(&self) -> Result<(), GateError> {
+    pub(crate) async fn compare_with_journal(&self) -> Result<(), GateError> {
         let mut agrees = true;
         if let Some(sent) = self.journal.last_payment(true)? {
             let payment = self.lnd.payment(&sent).await?;

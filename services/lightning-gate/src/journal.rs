@@ -43,7 +43,8 @@ const SCHEMA: &str = "
         address TEXT,
         -- What arrived, or what an order cost.
         amount INTEGER NOT NULL,
-        -- What the node has after this event.
+        -- The sum of all changes up to this event. It is negative once the node has spent funds
+        -- that it had before this journal.
         total INTEGER NOT NULL,
         -- How many events up to this one have a cause.
         changes INTEGER NOT NULL,
@@ -426,9 +427,10 @@ impl Journal {
 
     /// Records an operator's finding. Returns `false` if no payment with this hash is in progress.
     pub fn settle(&self, hash: &str, resolution: &ManualResolution) -> Result<bool> {
-        let sql = "UPDATE orders SET manual_preimage = ?2
-            WHERE receipt = ?1 AND event IS NULL AND failed IS NULL";
-        self.db().execute(sql, params![hash, resolution]).map(|changed| changed == 1)
+        // lnd has one state per hash, so the earlier orders for this invoice would look lost too.
+        let sql = "UPDATE orders SET manual_preimage = ?2 WHERE receipt = ?1 AND EXISTS
+            (SELECT 1 FROM orders WHERE receipt = ?1 AND event IS NULL AND failed IS NULL)";
+        self.db().execute(sql, params![hash, resolution]).map(|changed| changed > 0)
     }
 
     /// Returns what an operator recorded with `strongroom-lightning-gate settle`, if anything.
@@ -478,10 +480,10 @@ impl Journal {
         self.db().query_row(sql, [number], event).optional()
     }
 
-    /// Returns the latest event and the node's funds after it, in satoshis. An empty journal yields
-    /// the genesis block and zero.
+    /// Returns the latest event and the funds that the events account for, in satoshis. The node has
+    /// more if it was funded before the journal began. An empty journal yields the genesis block.
     pub fn last(&self) -> Result<(BlockRef, Amount)> {
-        let sql = "SELECT number, hash, total FROM events ORDER BY number DESC LIMIT 1";
+        let sql = "SELECT number, hash, MAX(total, 0) FROM events ORDER BY number DESC LIMIT 1";
         let read = |row: &Row<'_>| Ok((block(row, 0)?, amount(row, 2)?));
         let last = self.db().query_row(sql, [], read).optional()?;
         Ok(last.unwrap_or_else(|| (genesis_block(), Amount::ZERO)))

@@ -323,7 +323,10 @@ impl Gate {
                 // as a shortfall.
                 let cost = cost.min(task.order.act.max_fee());
                 let kind = task.completed(cost);
-                let payment = is_payment.then_some(task.unique_id.as_str());
+                // lnd keeps a payment whose result it has lost as failed, which isn't a sign that it
+                // was rolled back.
+                let is_in_lnd = is_payment && self.journal.manual_resolution(&task.id)?.is_none();
+                let payment = is_in_lnd.then_some(task.unique_id.as_str());
                 Ok(self.journal.record(&[BalanceChange { hash: &proof, kind, payment }])?)
             }
             OrderState::Failed(reason, message) => self.fail(task, reason, message),
@@ -374,7 +377,8 @@ impl Gate {
             return Err(GateError::Stopped(format!("lnd hasn't canceled invoice {hash}")));
         };
         let arrival = GateDeposit { to, amount: task.paid, locator: hash.clone() };
-        let changes = [ChangeKind::Arrival(&arrival), task.completed(Amount::ZERO)];
+        // The debit comes first, so that no log has the credit while the payer can still be refunded.
+        let changes = [task.completed(Amount::ZERO), ChangeKind::Arrival(&arrival)];
         let changes =
             changes.map(|kind| BalanceChange { hash: &invoice.r_preimage, kind, payment: None });
         Ok(self.journal.record(&changes)?)

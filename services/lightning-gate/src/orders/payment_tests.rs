@@ -3,16 +3,18 @@
 
 use super::Task;
 use crate::{
-    FUNDING, Gate, KEY_FILE, NODE,
+    FUNDING, Gate, GateError, KEY_FILE, NODE,
     config::{Config, LndConfig},
-    create_key, lock, now, open_journal,
+    create_key, lock, now, open_journal, settle,
 };
 use axum::{
     Json, Router,
     extract::State,
     routing::{get, post},
 };
+use ed25519_dalek::{Signer as _, SigningKey};
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 use std::{
     fs,
     os::unix::fs::PermissionsExt as _,
@@ -42,12 +44,24 @@ struct Stub {
 
 type SharedStub = Arc<Mutex<Stub>>;
 
+fn wallet_key() -> SigningKey {
+    SigningKey::from_bytes(&[3; 32])
+}
+
 fn key() -> Address {
-    "00".repeat(32).parse().unwrap()
+    hex::encode(wallet_key().verifying_key()).parse().unwrap()
 }
 
 fn transfer() -> TransferId {
     "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap()
+}
+
+/// lnd's record of the completed payment.
+fn succeeded() -> Value {
+    json!({ "result": {
+        "status": "SUCCEEDED", "payment_preimage": PREIMAGE, "value_msat": "50000000",
+        "fee_msat": "1000", "failure_reason": "FAILURE_REASON_NONE", "htlcs": [],
+    } })
 }
 
 /// Starts the stub, and a gate that has accepted the order.
@@ -107,6 +121,36 @@ async fn step(gate: &Gate, start_before: Timestamp) -> Option<InstructionProgres
     gate.journal.order(ORDER).unwrap().unwrap().ended
 }
 
+/// The server relays every order, and can reach the gate at any time.
+#[tokio::test]
+async fn the_gate_starts_only_what_the_wallets_key_has_signed() {
+    let home = tempfile::tempdir().unwrap();
+    let (gate, _, _) = start(home.path()).await;
+    let order = |amount| {
+        let (to, amount) = ("bcrt1qthief".parse().unwrap(), Amount::new(amount));
+        let act = GateAction::Return { to, amount, max_fee: Amount::new(250) };
+        let start_before = Timestamp::EPOCH.plus_seconds(4_000_000_000);
+        GateInstruction { transfer: transfer(), start_before, act }.encode().unwrap()
+    };
+    let (approved, altered) = (order(1_000), order(1_000_000));
+    let message = [b"strongroom/lightning-order/1\0", approved.as_slice()].concat();
+    let signature = wallet_key().sign(&message).to_bytes();
+    let is_started =
+        |order: &[u8]| gate.journal.order(&hex::encode(Sha256::digest(order))).unwrap().is_some();
+    for (signature, order) in [
+        (signature, &altered),
+        (gate.signing_key.sign(&message).to_bytes(), &approved),
+        (wallet_key().sign(&approved).to_bytes(), &approved),
+    ] {
+        let refused = gate.submit(&[signature.as_slice(), order].concat()).await;
+        assert!(matches!(refused, Err(GateError::Refused(_))), "{refused:?}");
+        assert!(!is_started(order));
+    }
+    // The stub has no on-chain wallet, so the genuine order starts but gets no further.
+    drop(gate.submit(&[signature.as_slice(), &approved].concat()).await);
+    assert!(is_started(&approved));
+}
+
 #[tokio::test]
 async fn a_payment_that_never_started_is_sent_again_until_it_expires() {
     let home = tempfile::tempdir().unwrap();
@@ -147,14 +191,41 @@ async fn a_held_payment_outlasts_its_expiry_and_failed_lookups() {
     assert!(lock(&stub).sent.is_empty());
 }
 
+/// A reinitialized gate starts with an empty journal, whatever the node holds.
+#[tokio::test]
+async fn a_gate_can_spend_funds_that_are_older_than_its_journal() {
+    let home = tempfile::tempdir().unwrap();
+    let (gate, stub, _) = start(home.path()).await;
+    lock(&stub).tracked = succeeded();
+    step(&gate, Timestamp::EPOCH).await.unwrap();
+    let (last, funds) = gate.journal.last().unwrap();
+    assert_eq!((last.height, funds), (1, Amount::ZERO));
+}
+
+#[tokio::test]
+async fn a_payment_that_an_operator_settles_is_no_sign_of_a_rollback() {
+    let home = tempfile::tempdir().unwrap();
+    let (gate, stub, config) = start(home.path()).await;
+    lock(&stub).tracked = json!({ "result": {
+        "status": "FAILED", "payment_preimage": "", "value_msat": "50000000", "fee_msat": "0",
+        "failure_reason": "FAILURE_REASON_ERROR",
+        "htlcs": [{
+            "status": "FAILED",
+            "failure": { "code": "UNKNOWN_FAILURE", "failure_source_index": 0 },
+        }],
+    } });
+    assert_eq!(step(&gate, Timestamp::EPOCH).await, None);
+    settle(&config, HASH, PREIMAGE).unwrap();
+    let ended = step(&gate, Timestamp::EPOCH).await;
+    assert!(matches!(ended, Some(InstructionProgress::Done { .. })), "{ended:?}");
+    gate.compare_with_journal().await.unwrap();
+}
+
 #[tokio::test]
 async fn events_are_signed_by_the_journals_first_key_only() {
     let home = tempfile::tempdir().unwrap();
     let (gate, stub, config) = start(home.path()).await;
-    lock(&stub).tracked = json!({ "result": {
-        "status": "SUCCEEDED", "payment_preimage": PREIMAGE, "value_msat": "50000000",
-        "fee_msat": "1000", "failure_reason": "FAILURE_REASON_NONE", "htlcs": [],
-    } });
+    lock(&stub).tracked = succeeded();
     step(&gate, Timestamp::EPOCH).await.unwrap();
     let signed = gate.event(1).unwrap().unwrap();
     let instruction = ORDER.to_owned().into();

@@ -20,7 +20,7 @@ use crate::{
     MissingCall, NodeError, ScanScope, TokenInspection, TransactionStatus,
     port::{IsOurs, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
-    transport::{ChainIdCheck, RpcStyle, Transport},
+    transport::{ChainIdCheck, MIB, RpcStyle, Transport},
 };
 use async_trait::async_trait;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -120,7 +120,10 @@ impl SolanaNode {
             read: |response| Some(response.as_str()?.chars().take(32).collect()),
             expected: network.reference().to_owned(),
         };
-        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
+        let mut rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
+        // With a lookup table, a small transaction can list enough token accounts for 40 kB of JSON,
+        // so anyone could cheaply fill a slot beyond the default.
+        rpc.body_limit = 512 * MIB;
         Ok(Self {
             rpc,
             network,

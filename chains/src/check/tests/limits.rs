@@ -18,8 +18,8 @@ fn replacement_fee(
         None => Estimate::Fails { reason: "paused".to_owned() },
     };
     let context = withdrawal.wallet_context();
-    let stuck =
-        StuckTransfer { attempts: withdrawal.attempts(), returns: None, max_fee: sats(MAX_FEE) };
+    let max_fee = withdrawal.intent.max_fee;
+    let stuck = StuckTransfer { attempts: withdrawal.attempts(), returns: None, max_fee };
     let planner = crate::planner(withdrawal.intent.network()).unwrap();
     let next = planner.replace(&context, &stuck, tx_params).unwrap();
     let next = planner.raise_limit(&context, &stuck, next, &estimate, tx_params)?;
@@ -73,6 +73,13 @@ fn an_evm_recipient_that_gains_code_gets_more_gas_but_cannot_block_the_bump() {
     ] {
         let fee = replacement_fee(ApprovedWithdrawal::on(Network::ETHEREUM_DEV), gas, &tx_params);
         assert_eq!(fee, Ok(sats(limit * 50)), "{gas:?}");
+    }
+    // However high the max fee is, the recipient gets no more than for a first attempt.
+    for (gas, limit) in [(490_000, 500_000), (500_001, MIN_GAS)] {
+        let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
+        withdrawal.intent.max_fee = sats(50_000_000);
+        withdrawal.reserve_native(100_000_000);
+        assert_eq!(replacement_fee(withdrawal, Some(gas), &tx_params), Ok(sats(limit * 50)));
     }
 }
 

@@ -157,13 +157,12 @@ impl<'a> TransferContext<'a> {
     }
 
     /// Returns whether the log has the current attempt as signed, but
-    /// [without signatures](crate::ChainFamily::without_signatures).
+    /// [without all its signatures](crate::ChainFamily::lacks_signatures).
     pub fn lacks_signatures(&self) -> bool {
         let Attempts { signed: Some(signed), current, .. } = self.attempts else { return false };
         let sender = self.wallet.sender();
-        let family = family(sender.network).ok();
-        let bare = family.and_then(|family| family.without_signatures(sender, &current.unsigned));
-        bare.is_some_and(|bare| bare.raw == signed.raw)
+        family(sender.network)
+            .is_ok_and(|family| family.lacks_signatures(sender, &current.unsigned, &signed.raw))
     }
 
     /// Returns the most that the attempts before `attempt` may have cost by failing on chain.

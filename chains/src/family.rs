@@ -162,6 +162,12 @@ pub trait ChainFamily: MessageScheme {
         None
     }
 
+    /// Returns whether `raw`, which [`Self::check_signed`] accepts for `unsigned`, can't be broadcast
+    /// because signatures are missing.
+    fn lacks_signatures(&self, sender: Sender<'_>, unsigned: &Bytes, raw: &Bytes) -> bool {
+        self.without_signatures(sender, unsigned).is_some_and(|bare| bare.raw == *raw)
+    }
+
     /// Extracts the signatures from a signed transaction without verifying them. Returns `None` if
     /// Strongroom could not have signed it.
     ///

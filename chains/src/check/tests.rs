@@ -1159,30 +1159,33 @@ fn a_subsidy_lets_a_replacement_cost_more_than_the_max_fee() {
         other_costs: 0,
     };
     let prices = crate::starknet::StarknetTxParams { l1_gas: 50, l2_gas: 100, l1_data_gas: 1 };
-    let markets =
-        [(Network::ETHEREUM_DEV, TxParams::new(&gas)), (Network::STARKNET, TxParams::new(&prices))];
+    let markets = [
+        (Network::ETHEREUM_DEV, TxParams::new(&gas), MAX_FEE),
+        (Network::STARKNET, TxParams::new(&prices), 2_000 * MAX_FEE),
+    ];
     let cancellation = Some(ReturnPurpose::Cancellation);
-    for (network, tx_params) in markets {
+    for (network, tx_params, max_fee) in markets {
         for (returns, subtract_fee) in [(None, false), (None, true), (cancellation, false)] {
             let mut withdrawal = ApprovedWithdrawal::on(network);
-            withdrawal.reserve_native(5 * MAX_FEE);
-            withdrawal.intent.amount = sats(2 * MAX_FEE);
+            withdrawal.reserve_native(5 * max_fee);
+            withdrawal.intent.max_fee = sats(max_fee);
+            withdrawal.intent.amount = sats(2 * max_fee);
             withdrawal.intent.subtract_fee = subtract_fee;
             let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
             withdrawal.verify_attempt(payment).unwrap();
             let attempts = withdrawal.attempts();
-            let stuck = StuckTransfer { attempts, returns, max_fee: sats(3 * MAX_FEE) };
+            let stuck = StuckTransfer { attempts, returns, max_fee: sats(3 * max_fee) };
             let planner = crate::planner(network).unwrap();
             let next = planner.replace(&withdrawal.wallet_context(), &stuck, &tx_params).unwrap();
             let decoded = planner.decode(&withdrawal.wallet_context(), &next.unsigned).unwrap();
-            let arrives = sats(if subtract_fee { MAX_FEE } else { 2 * MAX_FEE });
+            let arrives = sats(if subtract_fee { max_fee } else { 2 * max_fee });
             assert!(decoded.payments.iter().all(|payment| payment.amount == arrives), "{network}");
             let attempt = withdrawal.attempt(next.unsigned);
             match returns {
                 Some(returns) => withdrawal.record(ReturnAuthorized { returns, attempt }),
                 None => withdrawal.record(attempt),
             }
-            let total = next.fee.saturating_sub(sats(MAX_FEE));
+            let total = next.fee.saturating_sub(sats(max_fee));
             let amount = total.saturating_sub(sats(1));
             withdrawal.record(FeeSubsidized { account: id(), amount, total: amount });
             assert_eq!(withdrawal.check().unwrap_err().reason.code(), "transaction_above_max_fee");

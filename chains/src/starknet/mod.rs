@@ -140,6 +140,13 @@ impl ChainFamily for Starknet {
         Ok(SignedTx { raw: raw.into(), id: hex::encode(transaction.hash(&account)).into() })
     }
 
+    /// A first payment is useless without the signatures of its account's deployment.
+    fn lacks_signatures(&self, sender: Sender<'_>, unsigned: &Bytes, raw: &Bytes) -> bool {
+        let parsed = account(sender).and_then(|it| Transaction::parse(&it, unsigned.as_slice()));
+        parsed.is_ok_and(|transaction| transaction.is_first())
+            && self.signatures(raw).is_some_and(|signatures| signatures.len() == 1)
+    }
+
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
         let (_, signatures, _) = signed::split(raw.as_slice())?;
         signatures.iter().map(|signature| signature.first_chunk().copied()).collect()

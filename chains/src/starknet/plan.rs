@@ -34,7 +34,10 @@ pub struct StarknetTxParams {
 
 /// An upper bound on the L2 gas that an account needs to deploy itself or to pay STRK. Our test
 /// class uses 51 million, and OpenZeppelin's half of that (`docs/internals/decisions/0053-starknet.md`).
-const ACCOUNT_GAS: u64 = 60_000_000;
+pub(super) const ACCOUNT_GAS: u64 = 60_000_000;
+
+/// The most L2 gas that a transaction gets. Starknet's gateway rejects those that ask for much more.
+const MAX_GAS: u64 = 1_000_000_000;
 
 /// An upper bound on the L1 data gas of a payment or of an account deployment, which publishes
 /// about 1,000 bytes.
@@ -63,9 +66,13 @@ impl Planner for Starknet {
         let tx_params: &StarknetTxParams = &tx_params.read()?;
         payer.check_balances(request)?;
         let ledger_nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
+        let gas = gas_limit(estimate.gas()?);
+        if gas > MAX_GAS {
+            return Err(PlanError::WouldFail(reasons::plan_too_much_gas(gas, MAX_GAS)));
+        }
         let fee_params = FeeParams {
             tx_params,
-            gas: gas_limit(estimate.gas()?),
+            gas,
             // The ledger numbers payments from 0, but on chain nonce 0 is the account's deployment.
             nonce: ledger_nonce
                 .checked_add(1)
@@ -100,7 +107,10 @@ impl Planner for Starknet {
         }
         let sender = context.sender();
         let account = account(sender).map_err(PlanError::replacement_failed)?;
-        let earlier = stuck.earlier(|bytes| Transaction::parse(&account, bytes))?;
+        let mut earlier = stuck.earlier(|bytes| Transaction::parse(&account, bytes))?;
+        // A compromised server may have had any amount of gas signed, and with a tiny one, any price.
+        // No mempool keeps such an attempt, and following it would block the nonce for good.
+        earlier.retain(|it| (ACCOUNT_GAS..=MAX_GAS).contains(&it.l2_gas().max_amount));
         let prices = earlier.iter().map(|transaction| transaction.l2_gas().price);
         let highest = prices.max().unwrap_or_default();
         let (min_price, escalated_price) = if is_rejected {
@@ -113,7 +123,8 @@ impl Planner for Starknet {
         let raised = offered.saturating_mul(2).max(tx_params.l2_gas / FIRST_TIP_DIVISOR);
         let tip = Tip { min, wanted: if raises_tip { raised.max(min) } else { min } };
         let amounts = earlier.iter().map(|transaction| transaction.l2_gas().max_amount);
-        let gas = amounts.max().unwrap_or(ACCOUNT_GAS);
+        let pays = !stuck.cancels()?;
+        let gas = amounts.max().filter(|_| pays).unwrap_or(ACCOUNT_GAS);
         let fee_params = FeeParams {
             tx_params,
             gas,
@@ -123,7 +134,6 @@ impl Planner for Starknet {
             tip,
             max_fee: stuck.max_fee,
         };
-        let pays = !stuck.cancels()?;
         fee_params.plan(sender, pays.then_some((&stuck.attempts.request.intent, context.tokens)))
     }
 

@@ -7,8 +7,9 @@
 //! `tests/vectors/SOURCES.md`.
 
 use super::{
-    AccountDeployment, Starknet, StarknetTxParams, account, signed, simulation_request, submission,
-    token,
+    AccountDeployment, Starknet, StarknetTxParams, account,
+    plan::ACCOUNT_GAS,
+    signed, simulation_request, submission, token,
     transaction::{Bound, TokenTransfer, Transaction},
 };
 use crate::{
@@ -117,6 +118,8 @@ fn transactions_and_signatures_match_those_of_starknet_js() {
         assert_eq!(without_deployment.is_err(), transaction.nonce == 1, "{name}");
         let found = Starknet.assemble_published(sender, unsigned, &signatures[..1]).unwrap();
         assert_eq!(Starknet.check_signed(sender, unsigned, &found.raw).unwrap().id, *id, "{name}");
+        let lacks = |raw| Starknet.lacks_signatures(sender, unsigned, raw);
+        assert_eq!((lacks(&assembled.raw), lacks(&found.raw)), (false, transaction.nonce == 1));
         for wrong in [&[[7; 64]][..], &[], &[signatures, vec![[7; 64]]].concat()] {
             assert!(Starknet.assemble(sender, unsigned, wrong).is_err(), "{name}");
         }
@@ -218,24 +221,56 @@ fn unsigned_without_policy(usdc: &Address, payee: &Address) -> Bytes {
     transaction.encode(&account(withdrawal.wallet_context().sender()).unwrap()).into()
 }
 
+/// The max fee of [`with_first_attempt`], in fri.
+const MAX_FEE: u64 = 100 * ACCOUNT_GAS;
+
+/// Returns a withdrawal whose first attempt, which signers accept, has this bound for L2 gas.
+fn with_first_attempt(l2_gas: Bound) -> ApprovedWithdrawal {
+    let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
+    withdrawal.intent.max_fee = Amount::new(MAX_FEE.into());
+    withdrawal.reserve_native(2 * MAX_FEE);
+    let context = withdrawal.wallet_context();
+    let account = account(context.sender()).unwrap();
+    let template = unsigned(&context, Some(&withdrawal.intent), NONCE);
+    let mut first = Transaction::parse(&account, template.as_slice()).unwrap();
+    first.bounds[1] = l2_gas;
+    withdrawal.verify_attempt(first.encode(&account).into()).unwrap();
+    withdrawal
+}
+
+/// No sequencer includes these attempts of a compromised server, and each blocks all later nonces.
+#[test]
+fn an_attempt_with_any_gas_can_be_replaced_within_the_max_fee() {
+    let market = StarknetTxParams { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
+    for (max_amount, price) in [(0, u128::MAX / 2), (1, (MAX_FEE - 100).into()), (u64::MAX, 0)] {
+        let withdrawal = with_first_attempt(Bound { max_amount, price });
+        for returns in [None, Some(ReturnPurpose::Cancellation)] {
+            let (attempts, max_fee) = (withdrawal.attempts(), withdrawal.intent.max_fee);
+            let stuck = StuckTransfer { attempts, returns, max_fee };
+            let context = withdrawal.wallet_context();
+            let next = Starknet.replace(&context, &stuck, &crate::TxParams::new(&market)).unwrap();
+            let [_, l2_gas, _] = super::transaction::bounds(next.unsigned.as_slice()).unwrap();
+            assert_eq!(l2_gas, Bound { max_amount: ACCOUNT_GAS, price: 60 }, "{max_amount}");
+        }
+    }
+}
+
 #[test]
 fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
-    let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
-    let first = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), NONCE);
-    withdrawal.verify_attempt(first).unwrap();
+    let withdrawal = with_first_attempt(Bound { max_amount: ACCOUNT_GAS, price: 40 });
     let tx_params = StarknetTxParams { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
-    let next = |returns, max_fee| {
+    let next = |returns, max_fee: u64| {
         let stuck = StuckTransfer {
             attempts: withdrawal.attempts(),
             returns,
-            max_fee: Amount::new(max_fee),
+            max_fee: Amount::new(max_fee.into()),
         };
         Starknet.replace(&withdrawal.wallet_context(), &stuck, &crate::TxParams::new(&tx_params))
     };
     for returns in [None, Some(ReturnPurpose::Cancellation)] {
         // The planner offers twice the market price (60) if the max fee allows, and otherwise as
         // little as 44, which is 10% above the original 40.
-        for (max_fee, price) in [(10_000_000, 60), (20_000 * 45, 44)] {
+        for (max_fee, price) in [(MAX_FEE, 60), (ACCOUNT_GAS * 45, 44)] {
             let planned = next(returns, max_fee).unwrap();
             let decoded = Starknet.decode(&withdrawal.wallet_context(), &planned.unsigned).unwrap();
             assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(NONCE)]));
@@ -244,7 +279,7 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
             let [_, l2_gas, _] = super::transaction::bounds(planned.unsigned.as_slice()).unwrap();
             assert_eq!(l2_gas.price, price, "{max_fee}");
         }
-        assert!(matches!(next(returns, 20_000 * 43), Err(PlanError::AboveMaxFee(_))));
+        assert!(matches!(next(returns, ACCOUNT_GAS * 43), Err(PlanError::AboveMaxFee(_))));
     }
     let tx_params = |l2_gas| crate::TxParams::new(&StarknetTxParams { l2_gas, ..tx_params });
     let current = &withdrawal.attempts().current.unsigned;

@@ -70,6 +70,8 @@ impl StarknetNode {
             reason: RejectionReason::Invalid,
             message,
         }) = &submitted
+            // If a first payment comes without its deployment, none will follow.
+            && (submission.first.is_some() || submission.payment.get("nonce") != Some(&json!("0x1")))
             && self.nonce(&submission.from, &json!("latest")).await?.is_none()
         {
             // The node hasn't executed the deployment yet, so the payment itself isn't invalid.

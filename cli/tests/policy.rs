@@ -48,7 +48,7 @@ fn the_policy_for_exchanges_passes_linter_and_examples() {
     let lint = run(&["policy", "lint", policy, "--group", "auto-approvers=3", "--group", "desk=3"]);
     assert_eq!(lint.unwrap(), "no findings\n");
     let result = run(&["policy", "test", policy]).unwrap();
-    assert!(result.contains("12 examples, all met"), "{result}");
+    assert!(result.contains("13 examples, all met"), "{result}");
 }
 
 #[test]

@@ -18,7 +18,9 @@ use crate::{
     tokens::{self, GAS},
 };
 use strongroom_domain::{
-    AccountId, Address, Amount, Command, Digest, ErrorCode, Intent, Liquidity, Spends,
+    AccountId, Address, Amount, ClientId, Command, Digest, ErrorCode, Intent, Liquidity, PoolKind,
+    Spends,
+    account::AccountKind,
     approval_message::Vote,
     attestation::AttestedFact,
     check_issuer_freeze, creditable_surplus,
@@ -309,6 +311,18 @@ fn the_institution_can_bear_the_loss() {
     propose_and_approve(&mut ledger, 1, write_off(house, 100));
     assert_eq!(figures(&ledger), [100, 0, 100, 0]);
     assert_eq!(ledger.state.accounts[&house].active().unwrap().total, Amount::new(900));
+}
+
+/// Otherwise the wallet's pool would be short, and the other would hold funds that no account owns.
+#[test]
+fn an_account_of_another_pool_cannot_bear_the_loss() {
+    let mut ledger = frozen();
+    let (external_id, kind, pool) = (label("treasury"), AccountKind::House, PoolKind::House);
+    let client = ClientId::derive(&external_id);
+    ledger.run(Command::CreateClient { external_id, kind, pool, label: None, user: INITIATOR });
+    let losses = AccountId::derive(client, tokens::usdc());
+    ledger.run(open_house_account(losses, client, tokens::usdc()));
+    ledger.refused(propose(&ledger, 1, write_off(losses, 100)), ErrorCode::PoolMismatch);
 }
 
 #[test]

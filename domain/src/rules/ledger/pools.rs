@@ -1,7 +1,7 @@
 //! Segregation: an account's funds are only ever in the wallets of its [`Pool`] (decision 0088).
 //!
 //! Funds enter an account through an address, a book transfer or a service fee, and leave it through
-//! a hold or a book transfer. They move between wallets by refill, rebalancing or rotation. Each of
+//! a hold, a book transfer or a write-off. They move between wallets by refill, rebalancing or rotation. Each of
 //! those decisions calls a check here.
 
 use super::accounts;

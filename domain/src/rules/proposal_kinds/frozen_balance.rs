@@ -14,7 +14,7 @@ use crate::{
             wallet::{BalanceWrittenOff, WalletEvent},
         },
     },
-    rules::ledger::issuer_freezes::TokenBalance,
+    rules::ledger::{issuer_freezes::TokenBalance, pools},
 };
 use strongroom_primitives::{AccountId, Address, Asset, WalletId};
 
@@ -52,6 +52,7 @@ impl ProposalAction for ReleaseFrozenBalance {
 impl WriteOffFrozenBalance {
     /// Checks that the account can bear the loss. `owner` is the account that has the lock.
     fn check_account(&self, state: &State, owner: AccountId) -> Result<(), Refusal> {
+        pools::check_account(state, self.account, self.wallet)?;
         let account = state.active_account(self.account)?;
         let can_pay = account.asset == self.asset && self.amount <= account.available();
         if self.account != owner && !can_pay {

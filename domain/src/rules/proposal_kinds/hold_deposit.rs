@@ -14,7 +14,11 @@ use crate::{
             deposit::{self, Deposit, DepositOrigin, DepositSeen, HeldOutcome},
         },
     },
-    rules::{check_deposit_observed, compliance::screening, ledger::deposits},
+    rules::{
+        check_deposit_observed,
+        compliance::screening,
+        ledger::{deposits, pools},
+    },
 };
 use strongroom_primitives::{AccountId, DepositId, ProposalId};
 
@@ -56,7 +60,7 @@ impl ProposalAction for HoldDeposit {
         let ActiveAccount { client, kind, .. } = *state.active_account(seen.account)?;
         let DepositSeen { asset, wallet, amount, .. } = **seen;
         // After a reorg, the account already exists, and the deposit may have reappeared in another
-        // asset.
+        // asset or pool.
         if state.active_account(account).is_ok_and(|active_account| active_account.asset != asset) {
             return ErrorCode::DepositState.refuse(reasons::held_deposit_asset_changed());
         }
@@ -69,6 +73,9 @@ impl ProposalAction for HoldDeposit {
             deposit::Command::Hold { account, ending: self.ending, proposal: approved.id };
         let deposit_events = state.decide_deposit(id, hold_deposit)?;
         let is_new = !state.accounts.contains_key(&account);
+        if !is_new {
+            pools::check_account(state, account, wallet)?;
+        }
         let commands = is_new.then_some(open).into_iter().chain([restrict, credit]);
         let account_events = decide_sequence(state, account, commands)?;
         Ok(deposit_events.and(account_events).and(deposits::received(state, id, seen)?))

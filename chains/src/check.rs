@@ -722,7 +722,9 @@ fn check_event(
 /// arrive in the reported output, and on networks with proofs of payment the proof must be valid.
 fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Refusal> {
     if let Command::ExpireAttempts { transfer, .. } = command {
-        check_attempts_expired(&TransferContext::from_state(state, *transfer)?, time)
+        let context = TransferContext::from_state(state, *transfer)?;
+        check_not_completed(state, &context)?;
+        check_attempts_expired(&context, time)
     } else if let Command::ConfirmCancellation { transfer, canceled_on_chain, change } = command {
         check_change(
             &TransferContext::from_state(state, *transfer)?,
@@ -740,6 +742,23 @@ fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Re
     } else {
         Ok(())
     }
+}
+
+/// Refuses to end a transfer unpaid if any gate has proven its payment, which the ledger can then book.
+/// Officers can't overrule that: to them, a payment between two clients looks unpaid.
+fn check_not_completed(state: &State, context: &TransferContext<'_>) -> Result<(), Refusal> {
+    let Attempts { request, complete, .. } = context.attempts;
+    let Some((instruction, at, _)) = state.reconciliation.gates.completion(request.intent.transfer)
+    else {
+        return Ok(());
+    };
+    let family = family(request.intent.network()).map_err(invalid)?;
+    let completed = complete.values().find(|attempt| attempt.signed.transaction == *instruction);
+    if completed.is_some_and(|attempt| family.check_proof(&attempt.authorized.unsigned, at).is_ok())
+    {
+        return ErrorCode::AttestationInvalid.refuse(reasons::gate_event_missing());
+    }
+    Ok(())
 }
 
 /// Checks that the attempt's transaction returns exactly `change` to the wallet.

@@ -109,7 +109,10 @@ impl State {
     pub fn recorded_balance(&self, key: BalanceKey, height: u64) -> Amount {
         let funds = self.active_wallet(key.wallet).and_then(|wallet| wallet.funds.balance());
         let ledger = funds.map(|funds| funds.at(key.path).balance_in(key.asset).amount);
-        let arrived = self.uncredited_at(key).filter(|(_, seen)| seen.block.height <= height);
+        // A replaced Lightning gate's heights can't be compared with its successor's.
+        let has_gate = self.network_of(key.wallet).is_some_and(Network::has_own_node);
+        let arrived =
+            self.uncredited_at(key).filter(|(_, seen)| has_gate || seen.block.height <= height);
         arrived.fold(ledger.unwrap_or_default(), |sum, (_, seen)| sum.saturating_add(seen.amount))
     }
 

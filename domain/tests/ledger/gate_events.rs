@@ -8,19 +8,20 @@ use crate::{
     lightning::{
         HOUSE, HOUSE_IN_NODE, LIGHTNING, MAX_BALANCE, PAYER, PAYER_IN_NODE, PAYER_IN_VAULT, arrive,
         authorize, complete_transfer, completed, invoiced, node_balance, paid, receive, received,
-        refilled, report, request_transfer, total,
+        refilled, report, request_transfer, surplus, total,
     },
     names::*,
-    observers::confirm_by_officers,
+    observers::{confirm_by_officers, see},
     policy::enact,
 };
 use strongroom_domain::{
-    Amount, Command, DepositId, ErrorCode, Network, ProposalId, approval_message,
+    AddressPath, Amount, Command, DepositId, ErrorCode, Network, ProposalId, approval_message,
     attestation::AttestedFact,
     deposit::{Deposit, DepositOrigin, DepositSeen},
-    gate::{GateEvent, GateEventKind, SignedGateEvent, genesis_block},
+    gate::{GateDeposit, GateEvent, GateEventKind, SignedGateEvent, genesis_block},
     reasons,
     transfer::{AttemptsExpired, Confirmed},
+    wallet::AddressDerived,
 };
 use strongroom_domain_testkit::gate::{GATE, gate_key, sign_event};
 use uuid::Uuid;
@@ -308,6 +309,8 @@ fn a_new_gate_starts_its_own_sequence_and_the_old_one_stops_counting() {
     let mut ledger = refilled();
     let (deposit, seen) = report(&mut ledger, 4, PAYER_IN_NODE, 1_000);
     let old = ledger.gate_event(LIGHTNING, GateEventKind::Heartbeat, "aa");
+    let pending = surplus(&ledger, 7, node_balance(&ledger) + 1_007);
+    let pending = see(&mut ledger, pending);
     name_gate(&mut ledger, 0x9b, OTHER_GATE);
     assert_refused(&mut ledger, old.clone());
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::AttestationInvalid);
@@ -316,6 +319,7 @@ fn a_new_gate_starts_its_own_sequence_and_the_old_one_stops_counting() {
     let first = GateEvent { at: block(1), previous: genesis_block().hash, time: ledger.now, kind };
     let signed = |gate| sign_event(gate, LIGHTNING, address("own"), first.clone());
     ledger.run(Command::RecordGateEvent(signed(OTHER_GATE)));
+    assert!(!ledger.state.has_deposit_in_block(pending), "its height is the old gate's");
     let (deposit, seen, _) = ledger.state.gate_deposits(LIGHTNING).remove(0);
     ledger.run(Command::SeeDeposit { deposit, seen });
     ledger.run(Command::CreditDeposit { deposit, confirmations: 1 });
@@ -324,7 +328,36 @@ fn a_new_gate_starts_its_own_sequence_and_the_old_one_stops_counting() {
     // Naming the old gate again doesn't let the server replay its events.
     name_gate(&mut ledger, 0x9c, GATE);
     assert_refused(&mut ledger, signed(GATE));
+    assert_eq!(ledger.state.gate_deposits(LIGHTNING), []);
     ledger.run(Command::RecordGateEvent(old));
+}
+
+#[test]
+fn an_old_gates_uncredited_deposit_is_no_surplus() {
+    let mut ledger = refilled();
+    arrive(&mut ledger, 4, PAYER_IN_NODE, 1_000).unwrap();
+    name_gate(&mut ledger, 0x9b, OTHER_GATE);
+    let kind = GateEventKind::Heartbeat;
+    let first = GateEvent { at: block(1), previous: genesis_block().hash, time: ledger.now, kind };
+    ledger.run(Command::RecordGateEvent(sign_event(OTHER_GATE, LIGHTNING, address("own"), first)));
+    let seen = surplus(&ledger, 1_000, node_balance(&ledger) + 1_000);
+    let deposit = DepositId::derive(LIGHTNING, &seen.locator);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
+}
+
+#[test]
+fn a_payment_to_an_address_that_is_derived_later_is_credited_once() {
+    let mut ledger = refilled();
+    let (to, amount) = (address("next"), Amount::new(1_000));
+    let payment = GateDeposit { to: to.clone(), amount, locator: txid(4).to_string() };
+    ledger.record_gate_event(LIGHTNING, GateEventKind::Received(payment), "aa");
+    let seen = surplus(&ledger, 1_000, node_balance(&ledger) + 1_000);
+    let wallet = seen.wallet;
+    see(&mut ledger, seen);
+    let derived =
+        AddressDerived { address: to, path: AddressPath::deposit(2), account: Some(PAYER) };
+    ledger.run(Command::DeriveAddress { wallet, derived });
+    assert_eq!(ledger.state.gate_deposits(LIGHTNING), []);
 }
 
 #[test]

@@ -19,7 +19,7 @@ use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, ErrorCode,
     Intent, KeyId, Network, PaymentRequest, Pool, ProposalId, Refusal, ServiceFee, Spends,
     WalletId,
-    deposit::DepositSeen,
+    deposit::{BlockRef, DepositSeen},
     exposure::{Approvers, Exposure, LossCause, Party},
     gate::{GateDeposit, GateEventKind},
     key::{CeremonyPlan, Protocol},
@@ -590,23 +590,47 @@ fn a_compromised_gate_can_fabricate_deposits_only_up_to_the_max_balance() {
     receive(&mut ledger, 5, PAYER_IN_NODE, 100_000).unwrap();
     assert_eq!((total(&ledger, PAYER), node_balance(&ledger)), (400_000, MAX_BALANCE));
 
-    // The gate reports a single balance, at the omnibus address, so the surplus goes to the house.
+    // The payment that waits for room is no surplus, but anything beyond it is.
     let mut ledger = ledger.with_observers();
-    let (_, usual) = seen(ETH_WALLET, 5, 100_001);
-    let at_node =
-        DepositSeen { wallet: NODE, address: address("own"), account: HOUSE, asset: BTC, ..usual };
-    let seen = balance_deposit(at_node, MAX_BALANCE + 100_001);
-    let deposit = DepositId::derive(ledger.state.network_of(NODE).unwrap(), &seen.locator);
-    ledger.run(Command::SeeDeposit { deposit, seen });
+    let see = |seen: DepositSeen| Command::SeeDeposit {
+        deposit: DepositId::derive(LIGHTNING, &seen.locator),
+        seen,
+    };
+    let waiting = surplus(&ledger, 100_001, MAX_BALANCE + 100_001);
+    ledger.refused(see(waiting), ErrorCode::DepositState);
+    let seen = surplus(&ledger, 7, MAX_BALANCE + 100_008);
+    let block = BlockRef { height: seen.block.height + 1, ..seen.block.clone() };
+    let ahead = balance_deposit(DepositSeen { block, ..seen.clone() }, MAX_BALANCE + 100_008);
+    ledger.refused(see(ahead), ErrorCode::DepositState);
+    let deposit = observers::see(&mut ledger, seen);
     let fact = strongroom_domain::attestation::AttestedFact::Deposit(deposit);
     ledger.attest(fact);
     assert_eq!(observers::try_to_credit(&mut ledger, deposit), "pending_screening");
     observers::confirm_by_officers(&mut ledger, fact);
     assert_eq!(observers::try_to_credit(&mut ledger, deposit), "credited");
-    assert_eq!((total(&ledger, HOUSE), node_balance(&ledger)), (1_099_601, MAX_BALANCE + 100_001));
-    let again = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
-    assert_eq!(again.code, ErrorCode::DepositState, "it was credited: {again}");
-    assert_eq!(ledger.state.gate_deposits(LIGHTNING), [], "so no alert waits for it");
+    assert_eq!((total(&ledger, HOUSE), node_balance(&ledger)), (999_607, MAX_BALANCE + 7));
+
+    // That payment still reaches its client, once a withdrawal has made room.
+    ledger.run(request_transfer(
+        &ledger,
+        2,
+        Intent { amount: Amount::new(150_000), ..invoiced(&ledger, 2, 3_600) },
+    ));
+    ledger.approve(transfer_proposal(2), &[ANN, BEN]);
+    complete_transfer(&mut ledger, 2, 150_000, None);
+    let (deposit, seen, _) = ledger.state.gate_deposits(LIGHTNING).remove(0);
+    ledger.run(Command::SeeDeposit { deposit, seen });
+    assert_eq!(observers::try_to_credit(&mut ledger, deposit), "credited");
+}
+
+/// Builds a balance deposit at the gate's last event. The gate reports a single balance, at the
+/// omnibus address, so the surplus goes to the house.
+pub(crate) fn surplus(ledger: &TestLedger, amount: u128, balance: u128) -> DepositSeen {
+    let (_, usual) = seen(ETH_WALLET, 5, amount);
+    let block = ledger.state.reconciliation.gates.last(ledger.state.gate_key(LIGHTNING).unwrap());
+    let (wallet, address) = (NODE, address("own"));
+    let at_node = DepositSeen { wallet, address, account: HOUSE, asset: BTC, block, ..usual };
+    balance_deposit(at_node, balance)
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn attested_facts(ledger: &TestLedger) -> Vec<AttestedFact> {
 
 /// Records a deposit, and returns its id.
 pub(crate) fn see(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
-    let deposit = DepositId::derive(seen.asset.network(), &seen.locator);
+    let deposit = DepositId::derive(ledger.state.network_of(seen.wallet).unwrap(), &seen.locator);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     deposit
 }

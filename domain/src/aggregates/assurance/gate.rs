@@ -157,6 +157,8 @@ impl Gates {
     pub(crate) fn add(&mut self, recorded: &GateEventRecorded, now: Timestamp) {
         let GateEventRecorded { gate, network, at, time, awaited, .. } = recorded;
         self.last.insert(*gate, (at.clone(), now.min(*time)));
+        // An earlier gate's waiting payments are a surplus now, even if the policy names it again.
+        self.received.retain(|_, other| other.network != *network || other.gate == *gate);
         match awaited {
             Some(GateEventKind::Received(deposit)) => {
                 let id = DepositId::derive(*network, &deposit.locator);

@@ -16,7 +16,7 @@ use crate::{
             reconciliation::ReconciliationEvent,
         },
         governance::TlsPublicKey,
-        ledger::deposit::{DepositOrigin, DepositSeen, check_name},
+        ledger::deposit::{self, DepositOrigin, DepositSeen, check_name},
     },
     rules::{
         DecisionResult, Events, approval_message,
@@ -78,8 +78,14 @@ pub(in crate::rules) fn record_event(state: &State, signed: SignedGateEvent) -> 
     }
     check_name(at.hash.as_str())?;
     let awaited = is_awaited(state, gate, network, wallet, &kind).then_some(kind);
+    // The heights of these balance deposits are those of an earlier gate's events.
+    let outdated = (at.height == 1).then(|| state.uncredited_deposits()).into_iter().flatten();
+    let reverted = outdated
+        .filter(|(key, _, seen)| key.wallet == wallet && seen.origin.is_balance())
+        .map(|(_, id, _)| state.decide_deposit(id, deposit::Command::Revert))
+        .collect::<DecisionResult>()?;
     let recorded = GateEventRecorded { gate, network, wallet, at, time, awaited };
-    Ok(Events::one(Stream::Reconciliation, ReconciliationEvent::from(recorded)))
+    Ok(Events::one(Stream::Reconciliation, ReconciliationEvent::from(recorded)).and(reverted))
 }
 
 /// Whether a later command needs this event. Any other is recorded too, or it would block the
@@ -94,7 +100,9 @@ fn is_awaited(
     let is_open = |id| state.request(id).is_ok_and(|request| request.intent.wallet == wallet);
     match kind {
         GateEventKind::Received(deposit) => {
+            // A payment to an unknown address is a surplus, even if the address is derived later.
             !deposit.amount.is_zero()
+                && address_owner(state, wallet, &deposit.to).is_some()
                 && check_name(&deposit.locator).is_ok()
                 && !state.deposits.contains_key(&DepositId::derive(network, &deposit.locator))
         }
@@ -112,16 +120,12 @@ fn is_awaited(
 
 /// Returns the deposit that a recorded event reports.
 ///
-/// `None` if the address isn't the wallet's, or if compliance officers have credited the funds as a
-/// balance deposit. Also once the policy names another gate, because this one's key may be stolen.
+/// `None` once the policy names another gate, because this one's key may be stolen.
 fn deposit_of(state: &State, recorded: &GateEventRecorded) -> Option<DepositSeen> {
     let GateEventRecorded { gate, network, wallet, .. } = *recorded;
     let Some(GateEventKind::Received(deposit)) = &recorded.awaited else { return None };
     let asset = network.native_asset();
-    let watermark = state.balance_index.watermark(state.balance_key(wallet, &deposit.to, asset)?);
-    if state.policy().ok()?.own_node(network)?.gate_key != gate
-        || watermark >= Some(recorded.at.height)
-    {
+    if state.policy().ok()?.own_node(network)?.gate_key != gate {
         return None;
     }
     let owner = address_owner(state, wallet, &deposit.to)?;

@@ -8,7 +8,8 @@
 //! 1. The amount excludes everything up to that block that the log counts or could count later
 //!    ([`creditable_surplus`]).
 //! 2. While the balance deposit stands, no other deposit up to that block can be recorded for the
-//!    same address and asset ([`supersede`]).
+//!    same address and asset ([`supersede`]). Lightning needs no such rule, because the log has all
+//!    of the gate's payments up to that event, and the first rule excludes them.
 
 use crate::{
     aggregates::{
@@ -55,6 +56,9 @@ pub fn creditable_surplus(
     let mut counted = state
         .recorded_balance(key, last)
         .saturating_add(state.balance_index.unverified_deductions(key));
+    for (_, waiting, _) in state.gate_deposits(state.active_wallet(key.wallet)?.network) {
+        counted = counted.saturating_add(waiting.amount);
+    }
     for id in &state.open_transfers {
         let outflow = doubtful_outflow(state, *id, key, first)?;
         let inflow = doubtful_inflow(state, *id, key).unwrap_or_default();
@@ -130,9 +134,11 @@ pub(in crate::rules) fn check(
             && other.network == *network
             && other.addresses.contains_key(&seen.address)
     });
+    let last_event = state.gate_key(*network).map(|gate| state.reconciliation.gates.last(gate));
     let key = state.balance_key(seen.wallet, &seen.address, seen.asset).filter(|key| {
         addresses.at(key.path) == Some(&seen.address)
             && !is_shared
+            && last_event.is_none_or(|last| seen.block.height <= last.height)
             && seen.source_addresses.is_none()
             && seen.locator == DepositSeen::balance_locator(&seen.block, &seen.address, seen.asset)
     });
@@ -162,7 +168,9 @@ pub(in crate::rules) fn supersede(state: &State, seen: &DepositSeen) -> Decision
         .uncredited_at(key)
         .filter(|(_, other)| other.origin.is_balance() && other.block.height >= height)
         .peekable();
-    if state.balance_index.watermark(key) >= Some(height)
+    let network = state.active_wallet(seen.wallet)?.network;
+    let is_gates = !seen.origin.is_balance() && network.has_own_node();
+    if (!is_gates && state.balance_index.watermark(key) >= Some(height))
         || (seen.origin.is_balance() && pending.peek().is_some())
     {
         return ErrorCode::DepositState.refuse(reasons::deposit_covered_by_balance(height));

@@ -120,7 +120,13 @@ fn transactions(state: &State, id: TransferId) -> Message {
         let purpose = if is_cancellation { "Cancellation:" } else { "Transaction:" };
         message = message.field(purpose, &attempt.signed.transaction);
     }
-    message.field(
+    let completion = state.reconciliation.gates.completion(id).map(|(_, at, _)| {
+        phrase!(
+            "an earlier gate reported this as paid: reject if {} is the payment's preimage",
+            at.hash
+        )
+    });
+    message.fields("WARNING:", completion).field(
         "Also check:",
         "that no other transaction has made this payment, and that none still can",
     )

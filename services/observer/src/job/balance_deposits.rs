@@ -34,7 +34,7 @@ impl SurplusBasis {
     pub(super) fn from_state(state: &State, seen: &DepositSeen) -> Option<Self> {
         let DepositOrigin::Balance(balance) = seen.origin else { return None };
         let key = state.balance_key(seen.wallet, &seen.address, seen.asset)?;
-        let (network, height) = (seen.asset.network(), seen.block.height);
+        let (network, height) = (state.network_of(seen.wallet)?, seen.block.height);
         let is_here =
             |wallet, address: &_, asset| state.balance_key(wallet, address, asset) == Some(key);
         let mut blocks = BTreeSet::new();

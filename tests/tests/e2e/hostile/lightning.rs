@@ -16,20 +16,25 @@ use bitcoin::secp256k1::{Secp256k1, SecretKey};
 use lightning_invoice::{Currency, InvoiceBuilder, PaymentSecret};
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::lightning::{GateAction, GateInstruction};
-use strongroom_chains::{Payable, key_address, payable, payable_invoice};
+use strongroom_chains::{Payable, admit, key_address, payable, payable_invoice};
 use strongroom_commands::{Bus, CommandError, Request};
+use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositSeen, Reverted};
-use strongroom_domain::gate::{GateDeposit, GateEventKind, SignedGateEvent};
+use strongroom_domain::gate::{
+    GateDeposit, GateEvent, GateEventKind, SignedGateEvent, genesis_block,
+};
+use strongroom_domain::governance::{Role, UserChange};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::{
     Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect,
     Scope, Velocity, VelocityLimit,
 };
+use strongroom_domain::proposal::ConfirmOnChain;
 use strongroom_domain::transfer::{AttemptsExpired, InternalRequested, InternalTransfer};
 use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, ErrorCode, Intent,
-    Network, Pool, ProposalId, Spends, Stream, Timestamp, TransferId, WalletId,
+    Network, Pool, ProposalId, Spends, Stream, Timestamp, TransferId, WalletId, fact_content,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -45,7 +50,7 @@ use uuid::Uuid;
 use super::catalog::{Attack, Case, assert_response, attack, case};
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
-use super::governed::{change_policy, enlarge_board};
+use super::governed::{change_policy, enlarge_board, propose_and_approve};
 use super::lifecycle::confirmation;
 use super::proofs::{prove_possession, unproven_key};
 use super::protocols::SIGNERS;
@@ -429,6 +434,42 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
     let Err(CommandError::Refused(refusal)) = report(51) else { panic!("committed") };
     assert_eq!(refusal.code, ErrorCode::SignerIntentMismatch);
     report(50).unwrap();
+}
+
+/// A stolen gate's false completion must not lock the funds, and a true one must not be overruled.
+#[test]
+fn a_completed_payment_ends_unpaid_only_if_its_preimage_is_false() {
+    let (mut cluster, node) = start();
+    let at = cluster.ledger.now;
+    let order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
+    let transfer = order.transfer;
+    node.authorize(&mut cluster.ledger, transfer, &order);
+    cluster.sign(&node.wallet, transfer);
+    let mut roles =
+        cluster.ledger.state.governance.in_force().unwrap().users[&INITIATOR].roles.clone();
+    roles.insert(Role::Compliance);
+    let officer = UserChange::ChangeRights { user: INITIATOR, roles, groups: [].into() };
+    propose_and_approve(&mut cluster.ledger, officer.into());
+    let expire = |preimage: u8| {
+        let mut ledger = cluster.ledger.clone();
+        completed(&mut ledger, transfer, preimage);
+        let new_gate = Uuid::from_u128(0xd9);
+        change_policy(&mut ledger, |policy| {
+            let node = policy.gas_station.get_mut(&NETWORK).unwrap().node.as_mut().unwrap();
+            node.gate_key = gate_key(new_gate);
+        });
+        let (at, previous) = (BlockRef { height: 1, hash: "aa".into() }, genesis_block().hash);
+        let failed =
+            GateEvent { at, previous, time: ledger.now, kind: GateEventKind::Failed(transfer) };
+        let failed = sign_event(new_gate, NETWORK, node.wallet.deposit.clone(), failed);
+        ledger.run(Command::RecordGateEvent(failed));
+        let fact = AttestedFact::Unpaid { transfer, attempt: 1 };
+        let content = fact_content(&ledger.state, fact).unwrap();
+        propose_and_approve(&mut ledger, ConfirmOnChain { fact, content }.into());
+        admit(&ledger.state, &expire_attempts(transfer), ledger.now.plus_seconds(86_400)).map(drop)
+    };
+    expire(51).unwrap();
+    assert_eq!(expire(50).unwrap_err().code, ErrorCode::AttestationInvalid);
 }
 
 #[test]

@@ -33,7 +33,7 @@ use strongroom_domain::{
         AttemptAuthorized, AttemptSigned, Attempts, PartiallySigned, Requested, ReturnPurpose,
         SignedAttempt, Transfer, TransferEvent, TransferKind, TransferRequest,
     },
-    wallet::{ConflictKey, Funds, Utxo, WalletEvent},
+    wallet::{ActiveWallet, ConflictKey, Funds, Utxo, WalletEvent},
 };
 
 /// A transfer and its wallets, as recorded in the event log. [`check`] examines the current
@@ -408,6 +408,21 @@ fn check_change_outputs(attempts: &Attempts, decoded: &DecodedTx) -> Result<(), 
     Err(mismatch(reasons::transaction_fan_out_mismatch(expected.len())))
 }
 
+/// Rejects a cancellation that returns only dust. Nodes don't relay it, and no replacement could pay
+/// the higher fee that they require. Networks with tokens require none.
+fn check_not_dust(context: &TransferContext<'_>, decoded: &DecodedTx) -> Result<(), Refusal> {
+    let ActiveWallet { network, addresses, .. } = context.wallet.active_wallet;
+    if context.attempts.returns != Some(ReturnPurpose::Cancellation) || network.has_tokens() {
+        return Ok(());
+    }
+    let (family, asset) = (family(*network).map_err(invalid)?, network.native_asset());
+    let dust = addresses.change().filter_map(|to| family.min_payment(asset, to).ok()).min();
+    if decoded.change_amounts.iter().any(|amount| Some(*amount) < dust) {
+        return Err(mismatch(reasons::transaction_change_is_dust()));
+    }
+    Ok(())
+}
+
 /// Rejects a batch cancellation that has no change output, because the members' next withdrawals
 /// must spend that change (decision 0008). Otherwise a withheld attempt could still pay a member,
 /// and the other members' max fees would cover the loss.
@@ -479,6 +494,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
         (Some(_), _) => return Err(mismatch(reasons::transaction_must_return_funds())),
     }
     check_change_outputs(attempts, &decoded)?;
+    check_not_dust(context, &decoded)?;
     // Determine the worst-case cost and the funds spent. A CPFP child is
     // evaluated together with its ancestors, because it can't confirm alone.
     let (cost, takes) = match attempts.returns {
@@ -527,8 +543,17 @@ pub(crate) fn check_content(
     {
         check_authorized(state, *transfer, events, time)?;
     }
-    if matches!(command, Command::AuthorizeAttempt { .. } | Command::AuthorizeBatch { .. }) {
-        events.iter().try_for_each(|(stream, event)| check_reservation(state, *stream, event))?;
+    let paid = if let Command::AuthorizeAttempt { transfer, .. } = command {
+        std::slice::from_ref(transfer)
+    } else if let Command::AuthorizeBatch { members, .. } = command {
+        members.as_slice()
+    } else {
+        &[]
+    };
+    if !paid.is_empty() {
+        events
+            .iter()
+            .try_for_each(|(stream, event)| check_reservation(state, paid, *stream, event))?;
     }
     events.iter().try_for_each(|(stream, event)| check_event(state, *stream, event, time))
 }
@@ -615,9 +640,15 @@ fn check_not_sender(state: &State, intent: &Intent) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Checks that a cancellation could spend the UTXOs that `event` reserves. A reservation never changes,
-/// so a compromised server could otherwise lock a whole wallet with one withdrawal.
-fn check_reservation(state: &State, stream: Stream, event: &Event) -> Result<(), Refusal> {
+/// Checks that the UTXOs that `event` reserves cover the `paid` transfers, and that a cancellation could
+/// spend them. A reservation never changes, so a compromised server could otherwise lock a whole wallet
+/// with one withdrawal, or a withdrawal of any size with one UTXO that can't pay a fee.
+fn check_reservation(
+    state: &State,
+    paid: &[TransferId],
+    stream: Stream,
+    event: &Event,
+) -> Result<(), Refusal> {
     let (Stream::Wallet(id), Event::Wallet(WalletEvent::UtxosReserved(reserved))) = (stream, event)
     else {
         return Ok(());
@@ -625,6 +656,21 @@ fn check_reservation(state: &State, stream: Stream, event: &Event) -> Result<(),
     let wallet = WalletContext::from_state(state, id)?;
     let free = &wallet.active_wallet.funds.utxos()?.free;
     let utxos: Vec<_> = reserved.outpoints.iter().filter_map(|utxo| free.get(utxo)).collect();
+    let requests = paid.iter().filter_map(|id| state.transfers.get(id)?.request());
+    let intents =
+        requests.filter(|request| !request.is_all_change()).map(|request| &request.intent);
+    let needed = intents.map(|intent| (intent.asset, intent.amount));
+    // A batch's members all pay one asset.
+    if let Some((asset, needed)) =
+        needed.reduce(|(asset, sum), (_, more)| (asset, sum.saturating_add(more)))
+    {
+        let held = |utxo: &&Utxo| {
+            if asset.is_native() { Some(utxo.amount) } else { utxo.tokens.get(&asset).copied() }
+        };
+        if utxos.iter().filter_map(held).fold(Amount::ZERO, Amount::saturating_add) < needed {
+            return Err(mismatch(reasons::transaction_funds_not_reserved()));
+        }
+    }
     if family(wallet.active_wallet.network).map_err(invalid)?.allows_cancellation(&wallet, &utxos) {
         return Ok(());
     }

@@ -81,6 +81,9 @@ impl Transfers {
                 Some(rejection) => self.rejected(id, attempts, &rejection).await,
                 None => self.replace_expired(id, attempts, returns).await,
             },
+            RejectionReason::Invalid if watching.tracking.suspects_cancellation(attempts) => {
+                self.replace(id, attempts, returns).await
+            }
             RejectionReason::Conflicting
             | RejectionReason::Superseded
             | RejectionReason::InsufficientFunds

@@ -474,6 +474,11 @@ impl Network {
         self.namespace() == "eip155"
     }
 
+    /// Whether an address's first payment also pays for a separate transaction that deploys its account.
+    pub fn deploys_accounts(self) -> bool {
+        self.namespace() == "starknet"
+    }
+
     /// Returns the kind of signature that the network requires.
     pub const fn signs(self) -> SignatureKind {
         self.row().signs

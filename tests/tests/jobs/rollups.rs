@@ -15,9 +15,11 @@ use strongroom_commands::transfer::Transfers;
 use strongroom_commands::worker::{Job as _, Worker};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::key::Protocol;
-use strongroom_domain::transfer::AttemptSigned;
+use strongroom_domain::transfer::{
+    AttemptAuthorized, AttemptSigned, ReturnAuthorized, ReturnPurpose,
+};
 use strongroom_domain::wallet::Tier;
-use strongroom_domain::{Command, Intent, Network, Priority};
+use strongroom_domain::{Command, Intent, Network, Priority, Spends};
 
 const BALANCE: u128 = 1_000_000_000;
 /// More consecutive errors than the worker tolerates before it sets an item aside.
@@ -80,6 +82,50 @@ fn withdrawals_behind_a_nonce_gap_confirm_without_an_alert() {
         })
         .await;
         log.assert_counts(&[("transfer.attempt_authorized", 3)]).await;
+    });
+}
+
+/// A compromised server has left a cancellation that fits in no block, and holds the wallet's first nonce.
+#[test]
+fn a_cancellation_that_nodes_reject_is_replaced() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let chain = EvmNode::for_network(ETHEREUM);
+        let respond = move |request: &Value| match broadcast(ETHEREUM, request) {
+            Some(sent) if sent.unsigned.gas().limit > 30_000_000 => {
+                reject(request, "exceeds block gas limit")
+            }
+            Some(_) | None => chain.respond(request),
+        };
+        let node = Node::start(&log, respond).await;
+        let cluster = SignerCluster::new(&log).await;
+        let key = cluster.keys(Protocol::Dkls23Secp256k1, 1).await[0];
+        let bus = &cluster.bus;
+        let wallet = bus.create_wallet(ETHEREUM, key, Tier::Hot).await;
+        bus.fund(&wallet, &[BALANCE]).await;
+        let transfer = bus.withdraw(&wallet, 1_000, 100_000_000).await;
+        let gas = ethereum::Gas { limit: 50_000_000, max_fee_per_gas: 1, max_priority_fee: 1 };
+        let evm = ethereum::Chain::for_network(ETHEREUM).unwrap();
+        let cancellation = ethereum::cancel(evm, &wallet.address, 0, gas).unwrap();
+        let signers = bus.read(|state| state.keys[&key].existing().unwrap().signers());
+        let (unsigned, fee) = (cancellation.to_bytes(), cancellation.fee().unwrap());
+        let attempt = AttemptAuthorized { attempt: 2, unsigned, fee, key, signers };
+        let first = AttemptAuthorized { attempt: 1, ..attempt.clone() };
+        let spends = Spends::AccountNonce(0);
+        bus.run(Command::AuthorizeAttempt { transfer, attempt: first, spends }).await;
+        let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
+        bus.run(Command::AuthorizeReturn { transfer, returned }).await;
+
+        let log = log.reopen();
+        let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
+        let mut worker = Worker::new(&bus);
+        pay(&cluster, ETHEREUM, &node, &bus, &mut worker);
+        until(&"a broadcast", &worker.handle(), || {
+            bus.state_of(transfer) != "signing" && bus.state_of(transfer) != "signed"
+        })
+        .await;
+        log.assert_counts(&[("transfer.attempt_signed", 2), ("transfer.attempt_broadcast", 1)])
+            .await;
     });
 }
 

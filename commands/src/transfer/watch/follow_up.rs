@@ -101,7 +101,9 @@ impl Transfers {
         let node = self.node(network)?;
         node.tip().await?;
         let can_bump = planner(network)?.can_speed_up(network);
-        if can_bump && self.is_underpriced(attempts).await? {
+        if can_bump
+            && (tracking.suspects_cancellation(attempts) || self.is_underpriced(attempts).await?)
+        {
             return Box::pin(self.replace(id, attempts, attempts.returns)).await;
         }
         // A sequencer's outage affects all transfers alike.

@@ -6,7 +6,11 @@
 use super::AttemptLookup;
 use crate::{reasons, worker::StepError};
 use std::time::Duration;
-use strongroom_domain::{Command, Timestamp, Txid, deposit::BlockRef, transfer::SignedAttempt};
+use strongroom_domain::{
+    Command, Timestamp, Txid,
+    deposit::BlockRef,
+    transfer::{Attempts, ReturnPurpose, SignedAttempt},
+};
 use strongroom_rpc::{ChainNode, NodeError, RejectionReason, TransactionStatus};
 use tokio::time::{Instant, timeout};
 
@@ -40,6 +44,8 @@ pub(in crate::transfer) struct Tracking {
     pub(super) broadcast_error: Option<StepError>,
     /// Since when every step has ended with such an error.
     pub(super) failing_since: Option<Instant>,
+    /// The first cancellation that the node didn't accept since the server started.
+    unaccepted_cancellation: Option<u32>,
 }
 
 struct Included {
@@ -49,6 +55,15 @@ struct Included {
 }
 
 impl Tracking {
+    /// Returns whether the current attempt, which the node doesn't accept, is a cancellation that a
+    /// compromised server may have left. No one could request another. A later one is our own, and
+    /// replacing it would only fill the log.
+    pub(in crate::transfer) fn suspects_cancellation(&mut self, attempts: &Attempts) -> bool {
+        let number = attempts.current.attempt;
+        attempts.returns == Some(ReturnPurpose::Cancellation)
+            && *self.unaccepted_cancellation.get_or_insert(number) == number
+    }
+
     /// Returns the `since` of [`ChainNode::status`], as far as it is known without a request.
     pub(in crate::transfer) fn search_from(&self, tip: u64) -> u64 {
         self.since.unwrap_or(tip)

@@ -141,6 +141,25 @@ async fn the_log_refuses_to_reserve_more_utxos_than_a_cancellation_can_spend() {
     bus.run(reserve(&free[1..])).await;
 }
 
+/// Otherwise a compromised server could lock a withdrawal of any size, which no transaction could end.
+#[tokio::test]
+async fn the_log_refuses_to_reserve_less_than_a_withdrawal_pays() {
+    let bus = initialized_bus().await;
+    let wallet = bus.funded_wallet(LTC, &[1_000_000, 1_000]).await;
+    let transfer = bus.withdraw(&wallet, 50_000, 9_000).await;
+    let intent = Intent { transfer, ..wallet.intent(50_000, 9_000) };
+    let (planned, _) = plan(&bus, &intent, rate(10_000)).unwrap();
+    let tiny = bus.read(|state| {
+        let utxos = state.wallets[&wallet.id].active().unwrap().funds.utxos().unwrap();
+        utxos.free.largest_first().last().unwrap().outpoint.clone()
+    });
+    let plan = (planned, Spends::Utxos(vec![tiny]));
+    let reserve = authorize(&intent, plan, key_of(&bus, &wallet), Protocol::FrostSecp256k1Tr);
+    let refused = bus.try_run(reserve).await;
+    let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
+    assert_eq!(refusal.reason, reasons::transaction_funds_not_reserved());
+}
+
 /// Otherwise any client could lock a wallet's UTXOs, with transactions that signers refuse.
 #[tokio::test]
 async fn the_log_refuses_a_withdrawal_to_a_change_address() {

@@ -75,6 +75,8 @@ crate::define_reasons! {
         "the transaction spends funds that are not reserved for the transfer";
     transaction_parent_unsigned(parent: u32) =
         "the CPFP child's parent, attempt {parent}, is not signed";
+    transaction_change_is_dust() =
+        "the cancellation returns less than nodes relay";
     transaction_not_cancelable(utxos: usize) =
         "no cancellation could spend the {utxos} reserved UTXOs together";
     partial_signatures_invalid(cosigner: u16) =

@@ -557,7 +557,8 @@ impl Attempts {
     /// Returns the most that the transfer can have cost if `winner` ended it, without a CPFP child.
     fn max_cost(&self, winner: &SignedAttempt) -> Amount {
         let network = self.request.intent.network();
-        if !network.funds().retries_after_failure() {
+        // Otherwise another attempt may have failed before it, or deployed the account.
+        if !network.funds().retries_after_failure() && !network.deploys_accounts() {
             return network.highest_cost(winner.authorized.fee);
         }
         let fees = self.maybe_signed().map(|attempt| attempt.fee);

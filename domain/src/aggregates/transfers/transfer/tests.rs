@@ -229,6 +229,26 @@ fn a_confirmed_payment_has_the_approved_amount_and_fee() {
     }
 }
 
+/// The server can broadcast one attempt's deployment of the account, and another's payment.
+#[test]
+fn a_starknet_payment_can_cost_more_than_its_own_attempt() {
+    let asset = Network::STARKNET.native_asset();
+    let intent = Intent { network: Network::STARKNET, asset, ..intent() };
+    let cheap = AttemptAuthorized { unsigned: Bytes(vec![3]), ..attempt(2, 2) };
+    let events: [TransferEvent; 6] = [
+        requested_by_initiator(intent, true).into(),
+        Approved {}.into(),
+        attempt(1, 10).into(),
+        signed(1).into(),
+        cheap.into(),
+        signed(2).into(),
+    ];
+    let confirm =
+        |fee| given::<Transfer>(events.to_vec()).when(Command::Confirm(confirmed(2, 100, fee)));
+    confirm(6).then([confirmed(2, 100, 6).into()]);
+    confirm(11).then_refused(ErrorCode::MaxFee);
+}
+
 /// `Fail` applies to an approved transfer that is still unsigned. Once a signed transaction exists,
 /// only `FailOnChain` does.
 #[test]

@@ -112,7 +112,7 @@ pub use rules::{
             held_up_withdrawals, missing_liquidity, refill_max_fee, refill_reserve, refill_sources,
             refillable_balance, unfrozen_balance, usable_balance,
         },
-        max_balance::{check_refill_receiver, excess_balance, is_low, refill_amount},
+        max_balance::{check_receiving_wallet, excess_balance, is_low, refill_amount},
         safe::{check_submission, gas_reserve, safe_submitters, submission_transfer},
         signable::check_current_policy,
         withdrawal_fees::check_withdrawal_fees,

@@ -95,7 +95,7 @@ use std::{
 use strongroom_domain::{
     Command, ErrorCode, Network, Reason, Refusal, Stream, Timestamp, TransferId, WalletId,
     attestation::AttestedFact,
-    check_clients_covered, check_funded, check_issuer_freeze, check_refill_receiver,
+    check_clients_covered, check_funded, check_issuer_freeze, check_receiving_wallet,
     check_request_frozen, check_withdrawal_fees,
     deposit::BlockRef,
     governance::Role,
@@ -422,7 +422,7 @@ impl Transfers {
             request
                 .submits()
                 .map_or(Ok(()), |call| strongroom_domain::check_submission(state, call))?;
-            check_refill_receiver(state, request)
+            check_receiving_wallet(state, request)
         });
         if let Err(refusal) = is_wanted {
             return self.fail(id, refusal.reason, Vec::new()).await;

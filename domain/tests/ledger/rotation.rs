@@ -485,6 +485,21 @@ fn a_rotated_or_quarantined_successor_can_be_replaced() {
     }
 }
 
+/// The successor's key may be stolen.
+#[test]
+fn nothing_moves_to_a_successor_that_was_rotated_itself() {
+    let mut ledger = ready();
+    rotate(&mut ledger, 1, rotation(LTC_WALLET));
+    let requested = Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET));
+    let mut under_way = ledger.clone();
+    under_way.run(requested.clone());
+    let onward = Rotation { wallet: NEW_LTC, successor: OTHER_LTC, ..rotation(LTC_WALLET) };
+    rotate(&mut ledger, 2, onward);
+    ledger.refused(requested, ErrorCode::WalletRotated);
+    rotate(&mut under_way, 2, onward);
+    under_way.refused(under_way.attempt(1, 1), ErrorCode::WalletRotated);
+}
+
 #[test]
 fn a_usable_successor_cannot_be_replaced() {
     let mut ledger = ready();

@@ -177,7 +177,7 @@ fn check_shared_key(state: &State, old: &ActiveWallet, new: &ActiveWallet) -> Re
 }
 
 /// Refuses to replace a successor that can still receive the funds, because users have already been
-/// told about it. One that is rotated or quarantined must be replaceable, or late deposits to the
+/// told about it. One whose key is rotated or quarantined must be replaceable, or late deposits to the
 /// old wallet could never leave it.
 fn check_successor_change(
     state: &State,
@@ -187,7 +187,10 @@ fn check_successor_change(
     let earlier = old.rotation.as_ref().map(|approved| approved.rotation.successor);
     let Some(earlier) = earlier.filter(|earlier| *earlier != successor) else { return Ok(()) };
     let earlier = state.active_wallet(earlier)?;
-    if earlier.rotation.is_some() || state.key(earlier.key).active().is_err() {
+    let is_rotated = |id: &WalletId| state.active_wallet(*id).is_ok_and(|it| it.rotation.is_some());
+    if state.key(earlier.key).existing()?.wallets.iter().any(is_rotated)
+        || state.key(earlier.key).active().is_err()
+    {
         return Ok(());
     }
     old.check_not_rotated()

@@ -142,7 +142,7 @@ pub(in crate::rules) fn authorize(
         issuer_freezes::check_issuer_freeze(state, request)?;
         pools::check_clients_covered(state, request)?;
         liquidity::check_liquidity_queue(state, &[request])?;
-        super::max_balance::check_refill_receiver(state, request)?;
+        super::max_balance::check_receiving_wallet(state, request)?;
         check_withdrawal_fees(state, intent.network(), [request], now)?;
     }
     check_released(request, request.delay_s, now)?;

@@ -204,6 +204,9 @@ pub(in crate::rules) fn request(
     }
     let to = state.active_wallet(internal.to)?;
     check_receiver(state, to)?;
+    if internal.to != intent.wallet {
+        to.check_not_rotated()?;
+    }
     let command = transfer::Command::RequestInternal(requested.clone().into());
     let events = state.decide_transfer(intent.transfer, command)?;
     Ok(events.and(holds::place(state, &TransferRequest::from(requested))?))

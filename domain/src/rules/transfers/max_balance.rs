@@ -194,16 +194,19 @@ fn check_room(state: &State, intent: &Intent, to: WalletId, others: Amount) -> R
     refuse(reasons::refill_above_max_balance(to, asset.amount(limit.max), asset.amount(room)))
 }
 
-/// Checks an approved refill's receiver again before the first attempt. Other transfers pass.
+/// Checks the receiver of a transfer between two wallets again before its first attempt. Other
+/// transfers pass.
 ///
 /// # Errors
 ///
 /// Refuses if that wallet has been rotated since the request. Also if a user's refill no longer fits
 /// under its max balance, because the server's own refill ignores it while it awaits approval.
-pub fn check_refill_receiver(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
-    let TransferKind::Refill { to, .. } = request.kind else { return Ok(()) };
+pub fn check_receiving_wallet(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
+    let Some(to) = request.kind.receiver().filter(|to| *to != request.intent.wallet) else {
+        return Ok(());
+    };
     state.active_wallet(to)?.check_not_rotated()?;
-    if liquidity::is_servers(request) {
+    if !matches!(request.kind, TransferKind::Refill { .. }) || liquidity::is_servers(request) {
         return Ok(());
     }
     let intent = &request.intent;

@@ -195,6 +195,26 @@ fn real_funds_need_approval_origins() {
     refused(&TestLedger::new(on_bitcoin()), list_origins(&[], &[]), ErrorCode::MainnetRule);
 }
 
+#[test]
+fn the_users_quorum_needs_a_spare_member_but_can_lose_it() {
+    let mut config = on_bitcoin();
+    config.users.iter_mut().for_each(|user| {
+        user.roles.retain(|role| user.id != ANN || *role == Role::Approver);
+    });
+    let mut quorums = config.quorums.clone();
+    quorums.users = quorum(4, "treasury");
+    let unanimous = GovernanceConfig { quorums: quorums.clone(), ..config.clone() };
+    assert_eq!(
+        check_mainnet_rules(&unanimous).unwrap_err().reason,
+        reasons::mainnet_member_indispensable(ANN)
+    );
+    let mut ledger = TestLedger::new(config);
+    refused(&ledger, UserChange::ChangeQuorums(quorums), ErrorCode::MainnetRule);
+    for (n, user) in [(1, CAT), (2, DAN)] {
+        apply_user_change(&mut ledger, n, UserChange::Remove { user });
+    }
+}
+
 /// Once rules name too many destinations, the analysis no longer sees that the limit covers each.
 #[test]
 fn a_tightening_always_passes_and_blocks_no_change_of_users() {

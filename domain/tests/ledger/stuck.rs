@@ -9,13 +9,17 @@
 //! that pays no recipient: a cancellation or a CPFP child. Helpers identify a transfer by its
 //! number `n`. Funded accounts start with 1 800 000 base units.
 
-use crate::{commands::*, genesis::*, institution::suspend, ledger::*, names::*, policy::enact};
+use crate::{
+    commands::*, genesis::*, governance::apply_user_change, institution::suspend, ledger::*,
+    names::*, policy::enact,
+};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Command, Digest, ErrorCode, FreezeId, Network, Priority,
-    ProposalId, RecordedEntry, Refusal, Spends, WalletId,
+    ProposalId, RecordedEntry, Refusal, Spends, UserId, WalletId,
     account::LedgerAccount,
     freeze::{self, FreezeScope},
+    governance::{Role, UserChange},
     policy::{LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{
@@ -979,4 +983,22 @@ fn a_payment_that_needs_a_suspended_approver_is_canceled_but_not_bumped() {
     ledger.approve(proposal_id(1), &[ANN, CAT]);
     ledger.run(authorize_return(&ledger, 1, 3, ReturnPurpose::Cancellation, 700));
     ledger.authorized(1, 3).unwrap();
+}
+
+/// Otherwise its funds, and on Ethereum all later nonces, would stay locked.
+#[test]
+fn a_payment_can_be_canceled_after_its_approvers_are_replaced() {
+    let mut ledger = TestLedger::with_officers();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    let [eve, fay] = [0xe1, 0xe2].map(|n| UserId(Uuid::from_u128(n)));
+    let enroll = |id| UserChange::Enroll(user(id, &[Role::Approver], &["treasury"]));
+    let remove = |user| UserChange::Remove { user };
+    for (n, change) in (1..).zip([enroll(eve), enroll(fay), remove(CAT), remove(DAN), remove(BEN)])
+    {
+        apply_user_change(&mut ledger, n, change);
+    }
+    ledger.run(propose(&ledger, 1, cancel_on_chain(1)));
+    ledger.approve(proposal_id(1), &[eve, fay]);
+    ledger.run(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 700));
+    ledger.authorized(1, 2).unwrap();
 }

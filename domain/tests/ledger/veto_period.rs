@@ -125,6 +125,21 @@ fn set_origins(origins: &[&str]) -> UserChange {
     UserChange::ChangeApprovalOrigins { approval_origins, compliance_origins: [].into() }
 }
 
+/// The first change was approved as the addition of one origin, and would restore the breached one.
+#[test]
+fn a_change_in_its_veto_period_does_not_undo_a_later_restriction() {
+    let mut ledger = mainnet();
+    let [a, b, c] = ["https://a.example", "https://b.example", "https://c.example"];
+    apply_user_change(&mut ledger, 1, set_origins(&[a, b, c]));
+    apply_user_change(&mut ledger, 2, rights(CAT, &[Role::Approver], &["treasury", "risk"]));
+    apply_user_change(&mut ledger, 3, set_origins(&[b]));
+    assert!(is_closed(&ledger, 1, ClosedProposal::Voided));
+    ledger.wait(VETO_S);
+    ledger.run(enact(2));
+    assert!(is_closed(&ledger, 2, ClosedProposal::Fulfilled));
+    assert!(in_force(&ledger).approval_origins.iter().eq([b]));
+}
+
 #[test]
 fn the_users_quorum_must_be_the_largest() {
     let mut weak = config();
@@ -246,10 +261,10 @@ fn opening_a_proposal_early_skips_no_veto_period() {
     let harmless = rights(DAN, &[Role::Approver, Role::Viewer], &["treasury"]);
     demoted.run(propose(&demoted, 1, harmless.into()));
     apply_user_change(&mut demoted, 2, rights(DAN, &[Role::Approver], &[]));
-    for mut ledger in [go_live(before_launch), demoted] {
-        ledger.refused(ledger.vote(proposal_id(1), ANN, Vote::Approve), ErrorCode::PolicyDelay);
-        ledger.run(Command::ExpireProposal { proposal: proposal_id(1) });
-    }
+    assert!(is_closed(&demoted, 1, ClosedProposal::Voided));
+    let mut ledger = go_live(before_launch);
+    ledger.refused(ledger.vote(proposal_id(1), ANN, Vote::Approve), ErrorCode::PolicyDelay);
+    ledger.run(Command::ExpireProposal { proposal: proposal_id(1) });
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Refusals of a configuration that is unsafe for real funds.
 
-use crate::{AccountId, Asset, Network};
+use crate::{AccountId, Asset, Network, UserId};
 
 crate::define_reasons! {
     mainnet_unobserved(network: Network) =
@@ -23,6 +23,10 @@ crate::define_reasons! {
         "{network} may have real funds, and its gas station's account {account} isn't a house \
          account",
         next "Remove `account` from `[gas_station.{network}]` to use the default house account";
+    mainnet_member_indispensable(user: UserId) =
+        "the policy admits a network with real funds, and the `users` quorum can't approve without \
+         user {user}, whose lost key could then never be replaced",
+        next "Add a member to its group, or require fewer approvals";
     mainnet_origins_unrestricted() =
         "the policy admits a network with real funds, and passkeys for any origin may vote, so a \
          compromised server could choose what approvers sign",

@@ -105,6 +105,29 @@ pub enum UserChange {
 }
 
 impl UserChange {
+    /// Returns whether both changes overwrite the same setting as a whole.
+    pub(crate) fn overwrites(&self, other: &Self) -> bool {
+        match self {
+            Self::ChangeRights { user, .. } => {
+                matches!(other, Self::ChangeRights { user: same, .. } if same == user)
+            }
+            Self::ChangeQuorums(_)
+            | Self::ChangeWitnesses(_)
+            | Self::ChangeBuilds { .. }
+            | Self::ChangeApprovalOrigins { .. }
+            | Self::ChangeLogKeys { .. } => self.name() == other.name(),
+            Self::Enroll(_)
+            | Self::Remove { .. }
+            | Self::AddKey { .. }
+            | Self::RemoveKey { .. }
+            | Self::Invite { .. }
+            | Self::EnrollServiceAccount(_)
+            | Self::RemoveServiceAccount { .. }
+            | Self::RenewServiceAccounts { .. }
+            | Self::ChangeProtocolVersion { .. } => false,
+        }
+    }
+
     /// Returns the `snake_case` name of this kind of change.
     pub const fn name(&self) -> &'static str {
         match self {

@@ -8,6 +8,7 @@ mod fees;
 mod keys;
 mod passkeys;
 mod policy;
+mod quorums;
 
 pub(in crate::rules) use keys::check_key;
 pub(in crate::rules) use passkeys::check_second_origin;
@@ -30,6 +31,7 @@ const RULES: &[MainnetRule] = &[
     MainnetRule::Policy(fees::check_budgets),
     MainnetRule::Policy(fees::check_gas_stations),
     MainnetRule::Governance(passkeys::check_origins),
+    MainnetRule::Governance(quorums::check_spare_member),
 ];
 
 /// A rule on a proposed configuration. The [`State`] is the one before the change.

@@ -244,6 +244,8 @@ pub(super) fn describe_transfer(
 ///
 /// Falls back to `default_quorums`, from the governance configuration, if the transfer needed no
 /// approval (a sweep), or if its approvers include auto-approvers, which only decide whether to pay.
+/// It also falls back once too many approvers have left, because their replacements couldn't vote.
+/// A suspension doesn't count as leaving, or a security officer could choose the quorum.
 pub(super) fn inherited_quorums(
     state: &State,
     id: TransferId,
@@ -252,10 +254,10 @@ pub(super) fn inherited_quorums(
     let unknown = || Refusal::new(ErrorCode::TransferState, reasons::transfer_not_in_flight(id));
     let request = state.transfer(id).request().ok_or_else(unknown)?;
     let governance = state.governance.in_force()?;
-    if let Some(votes) = state.approval_of(request)
-        && !votes.opened.quorums.users().into_iter().any(|user| governance.is_auto_approver(user))
-    {
-        return Ok(votes.opened.quorums.clone());
-    }
-    Ok(default_quorums)
+    let Some(votes) = state.approval_of(request) else { return Ok(default_quorums) };
+    let (quorums, users) = (&votes.opened.quorums, votes.opened.quorums.users());
+    let absent = users.iter().copied().filter(|user| !governance.can_approve(*user));
+    let is_usable = quorums.reachable_without(&absent.chain([votes.opened.initiator]).collect())
+        && !users.iter().any(|user| governance.is_auto_approver(*user));
+    Ok(if is_usable { quorums.clone() } else { default_quorums })
 }

@@ -10,11 +10,12 @@ use crate::aggregates::{
     approvals::message::governance::{
         describe_key, describe_service_account, describe_user, origins, quorums, witnesses,
     },
+    approvals::proposal::Subject,
     governance::{ActiveGovernance, Command, UserChange, UsersChanged},
 };
-use crate::rules::mainnet;
+use crate::rules::{approvals::proposal::void, mainnet};
 use std::collections::{BTreeMap, BTreeSet};
-use strongroom_primitives::{Bytes, Digest, Label, Timestamp, UserId};
+use strongroom_primitives::{Bytes, Digest, Label, ProposalId, Timestamp, UserId};
 
 impl ProposalAction for UserChange {
     fn needs_veto_period(&self, state: &State) -> bool {
@@ -37,7 +38,16 @@ impl ProposalAction for UserChange {
         let changed = UsersChanged { proposal: approved.id, change: self.clone() };
         let events = state.decide_governance(Command::ChangeUsers(changed))?;
         mainnet::check(state, &state.governance.in_force()?.after(self)?)?;
-        Ok(events)
+        // Those proposals were judged by their difference from the old setting, and would undo this
+        // change, which may be the response to a breach.
+        let is_outdated = |id: &&ProposalId| {
+            let subject = state.proposal(**id).votes().map(|votes| &votes.opened.subject);
+            **id != approved.id
+                && matches!(subject, Some(Subject::Users(other)) if self.overwrites(other))
+        };
+        let outdated = state.opened_at.keys().filter(is_outdated);
+        let voided = outdated.map(|id| void(state, *id, &reasons::change_no_longer_valid()));
+        Ok(events.and(voided.collect::<DecisionResult>()?))
     }
 
     fn text(&self, state: &State, _: LabelResolver<'_>) -> Message {

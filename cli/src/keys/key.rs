@@ -133,10 +133,10 @@ pub(crate) struct Reshare {
     /// The enrolled signer that joins. With --restore, it can be the one that leaves.
     #[arg(long, value_name = "SIGNER", group = "change")]
     add: Option<IdOrLabel>,
-    /// Restore a leaving signer's share from its backup shards. Default: the other participants
-    /// generate the new share.
-    #[arg(long, requires = "add", requires = "remove")]
-    restore: bool,
+    /// A lost signer that leaves, and whose share is restored from its backup shards. Default: the
+    /// other participants generate the new share.
+    #[arg(long, value_name = "SIGNER", requires = "add")]
+    restore: Option<IdOrLabel>,
     #[command(flatten)]
     wait: Wait,
 }
@@ -237,7 +237,7 @@ impl KeyCommand {
                 let request = RequestChange {
                     dropped: session.find_all::<SignerRow>(remove)?.into_iter().collect(),
                     joining: session.find_optional::<SignerRow>(add.as_ref())?,
-                    restore: *restore,
+                    restore: session.find_optional::<SignerRow>(restore.as_ref())?,
                     expires_in_s: None,
                 };
                 wait.change(session, key, &request, "reshare", stdout)

@@ -183,6 +183,10 @@ fn a_change_that_would_break_the_key_is_refused() {
         (KeyChange { joining: joins(signer(4), 5), ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
         (KeyChange { joining: joins(signer(4), 2), ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
         (KeyChange { joining: joins(signer(3), 4), ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
+        (
+            KeyChange { joining: joins(signer(4), 4), ..drop_one(3, [1, 2]) },
+            ErrorCode::CeremonyPlan,
+        ),
         (KeyChange { joining: joins(signer(9), 4), ..refresh([1, 2]) }, ErrorCode::SignerState),
         (KeyChange { key: TOKEN_KEY, ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
     ] {

@@ -243,10 +243,11 @@ pub struct RequestChange {
     #[serde(default)]
     #[schema(value_type = Option<Uuid>)]
     pub joining: Option<SignerId>,
-    /// Whether officers restore a lost signer's share from its backup at the new signer
+    /// A lost participant to drop, whose share officers restore from its backup at the joining signer
     /// (`strongroom-signer share restore`). Default: the other signers generate the new share.
     #[serde(default)]
-    pub restore: bool,
+    #[schema(value_type = Option<Uuid>)]
+    pub restore: Option<SignerId>,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.
     pub expires_in_s: Option<u64>,
 }

@@ -86,7 +86,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     std::fs::remove_file(strongroom.signers[1].data.join(format!("share-{key}-3.sealed"))).unwrap();
     strongroom.signers[1].start();
     let lost = participants[1].clone();
-    let request = json!({"dropped": [lost.clone()], "joining": lost, "restore": true});
+    let request = json!({"joining": lost, "restore": lost});
     strongroom.staff.post_and_approve(&format!("{path}/changes"), &request);
     strongroom
         .staff

@@ -451,12 +451,12 @@ impl Application {
         let key: KeyId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let RequestChange { dropped, joining, restore, expires_in_s } = request;
-        let change = if restore {
-            let Some(successor) = joining.filter(|_| !dropped.is_empty()) else {
-                let reason = "`restore` needs the lost signers in `dropped`, and one in `joining`";
+        let change = if let Some(lost) = restore {
+            let Some(successor) = joining else {
+                let reason = "`restore` needs the signer that receives the share, in `joining`";
                 return Err(ApiError::Malformed(reason.to_owned()));
             };
-            self.bus().read(|state| restoring_change(state, key, dropped, successor))?
+            self.bus().read(|state| restoring_change(state, key, dropped, lost, successor))?
         } else {
             self.bus().read(|state| planned_change(state, key, dropped, joining))?
         };

@@ -41,8 +41,8 @@ crate::define_reasons! {
     signer_already_holds_share(signer: SignerId) =
         "signer {signer} already holds a share of this key";
     reshare_index_invalid(index: u16) =
-        "the joining signer must take a dropped participant's index or the lowest unused one, not \
-         {index}";
+        "the joining signer must take a dropped participant's index, or the lowest unused one if \
+         there is none, not {index}";
     reshare_deals_second_share(signer: SignerId) =
         "signer {signer} may already know another share of the key's current epoch",
         next "Add a different signer, or refresh the key first";

@@ -44,18 +44,23 @@ pub fn planned_change(
     })
 }
 
-/// Plans a change that drops the signers in `lost`, and restores the share of one of them from the
-/// security officers' backup shards, without helpers.
+/// Plans a change in which `joining` restores the share of `lost` from the security officers' backup
+/// shards, without helpers. It also drops the signers in `dropped`.
 ///
-/// `joining` may be in `lost`, if that signer has a new disk.
+/// `joining` may equal `lost`, if that signer has a new disk.
 pub fn restoring_change(
     state: &State,
     key: KeyId,
-    lost: BTreeSet<SignerId>,
+    mut dropped: BTreeSet<SignerId>,
+    lost: SignerId,
     joining: SignerId,
 ) -> Result<KeyChange, Refusal> {
-    let change = KeyChange { key, dropped: lost, joining: None, helpers: Vec::new() };
-    Ok(with_joiner(state.key(key).existing()?, change, joining))
+    let Some(index) = state.key(key).existing()?.index_of(lost) else {
+        return ErrorCode::CeremonyPlan.refuse(reasons::signer_holds_no_share(lost));
+    };
+    dropped.insert(lost);
+    let joining = Some(Joining { signer: joining, index });
+    Ok(KeyChange { key, dropped, joining, helpers: Vec::new() })
 }
 
 /// Adds `signer` at the first index that the rules allow: a dropped participant's, or else the lowest

@@ -58,11 +58,19 @@ fn list_participants(names: LabelResolver<'_>, active: &ActiveKey, change: &KeyC
         .fields("No longer:", dropped.iter().map(signer))
         .fields("Helps:", helpers.iter().map(signer));
     let Some(Joining { signer: joins, index }) = joining else { return message };
-    let backup = active.participants.get(index).and_then(|lost| active.backups.get(lost));
-    let needed = backup.map_or(0, |backup| backup.threshold);
-    let restored = phrase!("from a backup, of {} officers' shards", needed);
+    let replaced = active.participants.get(index);
+    let backup = replaced.and_then(|lost| active.backups.get(lost)).filter(|_| helpers.is_empty());
+    let restored = backup
+        .map(|it| phrase!("from its backup, by {} of these officers, and no other", it.threshold));
+    let officers = backup.into_iter().flat_map(|it| &it.officers).map(|id| phrase!("user {}", id));
     message
         .field("Joins:", signer(joins))
+        .fields("Takes over:", replaced.map(|id| phrase!("the share of {}", signer(id))))
+        .fields("Restored:", restored)
+        .fields("  officer:", officers)
         .field("As number:", index)
-        .fields("Its share:", helpers.is_empty().then_some(restored))
+        .field(
+            "CHECK FIRST:",
+            "that the joining signer's host and operator never had another of the current shares",
+        )
 }

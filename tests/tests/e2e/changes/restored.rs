@@ -143,12 +143,10 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     std::fs::remove_file(&share).unwrap();
     strongroom.signers[0].start();
     // A request must specify whose share is lost, and which signer receives it.
-    let refused = json!({"restore": true});
+    let refused = json!({"restore": lost});
     let path = format!("/keys/{}/changes", key.id);
     assert_ne!(strongroom.staff.initiator().post(&path, &refused).status, 200);
-    let proposal = key.propose_change(
-        &json!({"dropped": [lost.clone()], "joining": lost.clone(), "restore": true}),
-    );
+    let proposal = key.propose_change(&json!({"joining": lost, "restore": lost}));
     strongroom.staff.approve(&proposal);
     // The change waits for the operator, while payments continue with the other signers.
     let path = format!("/keys/{}", key.id);
@@ -200,7 +198,7 @@ fn a_lost_share_is_restored_at_another_signer() {
         signer.start();
     }
     let proposal =
-        key.propose_change(&json!({"dropped": lost, "joining": joins.clone(), "restore": true}));
+        key.propose_change(&json!({"dropped": [lost[0]], "joining": joins, "restore": lost[1]}));
     strongroom.staff.approve(&proposal);
     let path = format!("/keys/{}", key.id);
     strongroom

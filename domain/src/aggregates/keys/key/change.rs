@@ -105,15 +105,17 @@ impl KeyChange {
             let former_participant = active.participants.get(&joining.index);
             let replaces_dropped =
                 former_participant.is_some_and(|participant| self.dropped.contains(participant));
-            let first_free = (1..=u16::MAX).find(|index| !active.participants.contains_key(index));
-            if !replaces_dropped && Some(joining.index) != first_free {
-                return refuse_plan(reasons::reshare_index_invalid(joining.index));
-            }
             // Two shares of one epoch are the whole key at a threshold of two.
             let held = active.index_of(joining.signer);
             let held = held.or_else(|| active.joiners.get(&joining.signer).copied());
             if held.is_some_and(|index| index != joining.index) {
                 return refuse_plan(reasons::reshare_deals_second_share(joining.signer));
+            }
+            // A replacement may be the dropped participant's host under a new identity.
+            let first_free = (1..=u16::MAX).find(|index| !active.participants.contains_key(index));
+            let may_add = self.dropped.is_empty() || held.is_some();
+            if !(replaces_dropped || (may_add && Some(joining.index) == first_free)) {
+                return refuse_plan(reasons::reshare_index_invalid(joining.index));
             }
             after.insert(joining.index, joining.signer);
         }

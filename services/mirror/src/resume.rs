@@ -16,7 +16,9 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::json;
 use strongroom_api::application::outbox;
 use strongroom_chains::verify_next;
-use strongroom_domain::{Command, RecordedEntry, State, governance::LogRolledBack};
+use strongroom_domain::{
+    Command, RecordedEntry, State, governance::LogRolledBack, proposal::Subject,
+};
 use strongroom_eventlog::{
     EntryRef, Position,
     export::{ExportReader, ExportWriter, RawEntry},
@@ -128,7 +130,7 @@ async fn review_rollback(
     let Command::RollBackLog(certificate) = recorded.command else {
         bail!("{differs}, and it isn't a rollback. {ADVICE}");
     };
-    let kept_until = state.time;
+    let kept = state.clone();
     replay(log, &mut state, last).await?;
     if let Err(refusal) = certificate.check_latest_quorum(state.governance.in_force()?) {
         bail!("{differs}, and it is an unauthorized rollback: {}. {ADVICE}", refusal.reason);
@@ -153,14 +155,53 @@ async fn review_rollback(
     let description = format!(
         "A quorum has signed rollback {number}, which continues the log from entry {shared}.\n\
          Approvers:  {}\n\
-         Abandoned:  the mirror's entries {first} to {last}, written from {kept_until} to {}\n\
+         Abandoned:  the mirror's entries {first} to {last}, written from {} to {}\n\
          The quorum knew of entries up to {}. Every event and posting that the mirror has published \
-         from the abandoned entries becomes void, and no webhook reports that.\n{warning}",
+         from the abandoned entries becomes void, and no webhook reports that.\n{}{warning}",
         approvers.join(", "),
+        kept.time,
         state.time,
         rollback.abandoned,
+        describe_undone(&kept, &state),
     );
     Ok((number, description))
+}
+
+/// Lists what a rollback to `kept` undoes that no account statement shows: the end of an order, and
+/// the assignment of a deposit address.
+fn describe_undone(kept: &State, abandoned: &State) -> String {
+    let ended = kept.open_transfers.iter().filter(|id| abandoned.has_ended(**id));
+    let orders = ended.filter_map(|id| {
+        let order = kept.transfers.get(id)?.request()?.intent.external_id.as_ref()?;
+        Some(format!("  transaction {id} (order {order})\n"))
+    });
+    let book_transfers = kept.open_proposals.iter().filter_map(|(_, id)| {
+        let Subject::BookTransfer(booked) = &kept.proposals.get(id)?.votes()?.opened.subject else {
+            return None;
+        };
+        let has_ended = abandoned.proposals.get(id).is_none_or(|it| it.votes().is_none());
+        has_ended.then(|| format!("  book transfer {id} (order {})\n", booked.external_id))
+    });
+    let addresses = abandoned.active_wallets().flat_map(|(id, wallet)| {
+        let before = kept.wallets.get(&id).and_then(|wallet| wallet.active().ok());
+        wallet.addresses.deposits_from(0).filter_map(move |(_, address)| {
+            let is_new = before.is_none_or(|before| !before.addresses.contains_key(address));
+            let account = wallet.addresses.get(address).filter(|_| is_new)?.account?;
+            Some(format!("  {address} in wallet {id}, for account {account}\n"))
+        })
+    });
+    let sections: [(&str, String); 2] = [
+        (
+            "These orders had ended, but are open again. Stop those that your backend has refunded:",
+            orders.chain(book_transfers).collect(),
+        ),
+        (
+            "These addresses would go to other clients. Request them again first, in this order:",
+            addresses.collect(),
+        ),
+    ];
+    let listed = sections.iter().filter(|(_, lines)| !lines.is_empty());
+    listed.flat_map(|(heading, lines)| [*heading, "\n", lines.as_str()]).collect()
 }
 
 /// Calls `each` with the entries after position `after`, up to position `until`.
@@ -254,5 +295,36 @@ fn remove_if_present(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         result => result.with_context(|| format!("can't delete {}", path.display())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strongroom_domain::{Branch, Date, Intent, TransferId};
+    use strongroom_domain_testkit::{
+        TestLedger,
+        commands::{derive, intent},
+        names::{INITIATOR, LTC_ACCOUNT, LTC_WALLET, address, label, transfer_proposal},
+    };
+
+    #[test]
+    fn a_rollback_names_the_orders_that_it_reopens_and_the_addresses_that_it_loses() {
+        let mut ledger = TestLedger::funded();
+        let order = label("order-7");
+        let transfer = TransferId::for_order(LTC_ACCOUNT, &order, Date::from_timestamp(ledger.now));
+        let intent = Intent { transfer, external_id: Some(order), ..intent(1, LTC_WALLET, 1_000) };
+        let (proposal, expires_at) = (transfer_proposal(1), ledger.in_an_hour());
+        ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
+        let kept = ledger.state.clone();
+        assert_eq!(describe_undone(&kept, &kept), "");
+
+        ledger.run(Command::CancelProposal { proposal, user: INITIATOR });
+        ledger.run(derive(LTC_WALLET, address("rltc1qlater"), Branch::Deposit, 1));
+        let undone = describe_undone(&kept, &ledger.state);
+        let listed: Vec<_> = undone.lines().filter_map(|line| line.strip_prefix("  ")).collect();
+        let order = format!("transaction {transfer} (order order-7)");
+        let address = format!("rltc1qlater in wallet {LTC_WALLET}, for account {LTC_ACCOUNT}");
+        assert_eq!(listed, [order, address]);
     }
 }

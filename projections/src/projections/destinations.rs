@@ -83,8 +83,10 @@ fn count_payment(
     paid: Option<Amount>,
 ) -> Result<(), ApplyError> {
     let transfer = rows.table::<TransferRow>().get(&[&id])?;
-    // A transfer between our wallets has no client and no external payee.
-    if transfer.get(TransferRow::client)?.is_none() {
+    // A batch counts through its members, and a transfer between our wallets has no payee.
+    if transfer.get(TransferRow::client)?.is_none()
+        || transfer.get(TransferRow::to_wallet)?.is_some()
+    {
         return Ok(());
     }
     let was_confirmed = transfer.get(TransferRow::state)? == TransferState::Confirmed;

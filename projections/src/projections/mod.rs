@@ -51,7 +51,7 @@ use rusqlite::Connection;
 ///
 /// Increment it whenever you add a projection or change its stored columns or `apply` function, so
 /// that servers rebuild their read model. `tests/projections/golden.rs` fails if you don't.
-pub const FORMAT: i32 = 54;
+pub const FORMAT: i32 = 55;
 
 /// Updates a projection's rows for one event.
 type Apply = fn(&Connection, AppliedEntry, &LoggedEvent<'_>) -> Result<(), ApplyError>;

@@ -169,7 +169,7 @@ COMMENT ON COLUMN pool_coverage.unverified IS 'The balance of a Lightning node, 
 COMMENT ON COLUMN pool_coverage.shortfall IS 'How much owed exceeds held. A surplus in another pool does not cover it.';
 
 CREATE VIEW movements AS
-SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL OR t.type = 'contract_call' THEN 'call' ELSE 'withdrawal' END AS kind, t.client, t.account,
+SELECT CASE WHEN t.client IS NULL OR t.to_wallet IS NOT NULL THEN 'internal' WHEN t.call IS NOT NULL OR t.type = 'contract_call' THEN 'call' ELSE 'withdrawal' END AS kind, t.client, t.account,
   (SELECT a.kind FROM projections.accounts a WHERE a.account = t.account) AS account_kind, t.asset,
   coalesce(t.paid, t.amount) AS amount, t.fee, t.charged_service_fee AS service_fee,
   t.state, t.destination AS address, t.txid AS transaction,
@@ -180,6 +180,7 @@ SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL OR t.t
     WHERE c.transaction = t.transaction ORDER BY c.checked, c.row DESC) n) AS checks,
   t.requested_at AS begun_at, t.changed_at, t.entry, m.log_size, m.log_root
 FROM projections.transfers t LEFT JOIN projections.proposals p ON p.proposal = t.proposal CROSS JOIN log.moment m
+WHERE t.type <> 'batch'
 UNION ALL
 SELECT 'deposit', a.client, d.account, a.kind, d.asset, d.amount, NULL, NULL, d.state, d.address, d.locator,
   NULL, NULL, NULL, (SELECT string_agg(n.checked || ' ' || n.verdict, ', ' ORDER BY n.checked) FROM (
@@ -188,13 +189,13 @@ SELECT 'deposit', a.client, d.account, a.kind, d.asset, d.amount, NULL, NULL, d.
   d.seen_at, d.changed_at, d.entry, m.log_size, m.log_root
 FROM projections.deposits d LEFT JOIN projections.accounts a ON a.account = d.account CROSS JOIN log.moment m
 UNION ALL
-SELECT CASE WHEN b.received > 0 THEN 'booked_in' ELSE 'booked_out' END, a.client, b.account, a.kind, b.asset,
+SELECT CASE WHEN b.purpose = 'write_off' THEN 'write_off' WHEN b.received > 0 THEN 'booked_in' ELSE 'booked_out' END, a.client, b.account, a.kind, b.asset,
   CASE WHEN b.received > 0 THEN b.received ELSE b.paid END, NULL, NULL, p.state, NULL, NULL,
   (SELECT count(*) FROM projections.votes r WHERE r.proposal = b.proposal AND r.vote = 'approve'),
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
 FROM projections.postings b JOIN projections.proposals p ON p.proposal = b.proposal
   LEFT JOIN projections.accounts a ON a.account = b.account CROSS JOIN log.moment m;
-COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked_in, booked_out), and moves from a wallet that is rotated to its successor (internal). The compliance server keeps Travel Rule messages.';
+COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked_in, booked_out), tokens that their issuer removed (write_off), and transfers between the institution''s own wallets and addresses (internal). A batch appears as its withdrawals. The compliance server keeps Travel Rule messages.';
 COMMENT ON COLUMN movements.account_kind IS 'client, or house for the institution''s own funds.';
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';

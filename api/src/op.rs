@@ -101,7 +101,7 @@ ops! {
     ProposeSigners = "propose_signers",
     ProposeUnfreeze = "propose_unfreeze",
     ProposeUsers = "propose_users",
-    ProposeWriteOffFrozenBalance = "propose_write_off_frozen_balance",
+    ProposeWriteOffBalance = "propose_write_off_balance",
     ProveCosigner = "prove_cosigner",
     QuarantineKey = "quarantine_key",
     QuarantineSigner = "quarantine_signer",

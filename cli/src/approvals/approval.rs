@@ -15,7 +15,7 @@ use strongroom_domain::{
     key::KeyChange,
     proposal::{
         ExtendWallet, ProposedScreening, ReleaseFrozenBalance, ReleaseKey, ReleaseSigner, Subject,
-        WriteOffFrozenBalance,
+        WriteOffBalance,
     },
     screening::{ScreeningCheck, ScreeningSubject},
     wallet::Rotation,
@@ -170,7 +170,7 @@ fn subject(session: &Session, approval: &Approval) -> String {
         Subject::Rotate(Rotation { wallet, .. })
         | Subject::ExtendWallet(ExtendWallet { wallet, .. })
         | Subject::ReleaseFrozenBalance(ReleaseFrozenBalance { wallet, .. })
-        | Subject::WriteOffFrozenBalance(WriteOffFrozenBalance { wallet, .. }) => {
+        | Subject::WriteOffBalance(WriteOffBalance { wallet, .. }) => {
             vec![session.name_of::<Wallet>(*wallet)]
         }
         Subject::Screening(screening) => return release(screening),

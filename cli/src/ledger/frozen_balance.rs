@@ -1,76 +1,69 @@
-//! `strongroom wallet frozen-balance`: proposals about tokens that their issuer has frozen.
+//! `strongroom wallet unlock` and `write-off`: proposals about funds that are frozen or missing.
 
 use anyhow::Result;
-use clap::{Args, Subcommand};
+use clap::Args;
 use strongroom_api_types::objects::{Account, Wallet};
 use strongroom_domain::{
     Address, Asset, IdOrLabel,
-    proposal::{ReleaseFrozenBalance, WriteOffFrozenBalance},
+    proposal::{ReleaseFrozenBalance, WriteOffBalance},
 };
 use strongroom_terminal::CliOutput;
 
 use crate::{arguments::parse_argument, quantity::Quantity, session::Session};
 
-#[derive(Subcommand)]
-pub(crate) enum FrozenBalanceCommand {
-    /// Propose to unlock tokens after the issuer's freeze ends.
-    #[command(after_help = "Example:\n  \
-        strongroom wallet frozen-balance release ethereum/usdc --wallet \"Hot ETH\" \
-        --address 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed")]
-    Release {
-        /// The token, as NETWORK/SYMBOL.
-        asset: Asset,
-        #[command(flatten)]
-        place: FrozenAddress,
-    },
-    /// Propose to write off tokens that the issuer has seized.
-    #[command(after_help = "Example:\n  \
-        strongroom wallet frozen-balance write-off \"500 USDC\" --wallet \"Hot ETH\" \
-        --address 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed --height 21000000 --account \
-        Losses")]
-    WriteOff {
-        /// The amount that was seized or destroyed.
-        amount: Quantity,
-        #[command(flatten)]
-        place: FrozenAddress,
-        /// The block in which that happened.
-        #[arg(long)]
-        height: u64,
-        /// The account that bears the loss.
-        #[arg(long)]
-        account: IdOrLabel,
-    },
+#[derive(Args)]
+pub(crate) struct Unlock {
+    /// The token, as NETWORK/SYMBOL.
+    asset: Asset,
+    #[command(flatten)]
+    place: WalletAddress,
 }
 
 #[derive(Args)]
-pub(crate) struct FrozenAddress {
-    /// The wallet that has the frozen address.
+pub(crate) struct WriteOff {
+    /// The amount that was stolen, seized or destroyed.
+    amount: Quantity,
+    #[command(flatten)]
+    place: WalletAddress,
+    /// The last block in which that happened. On Lightning, the number of the gate's event.
+    #[arg(long)]
+    height: u64,
+    /// The account that bears the loss.
+    #[arg(long)]
+    account: IdOrLabel,
+}
+
+#[derive(Args)]
+struct WalletAddress {
+    /// The wallet that has the address.
     #[arg(long)]
     wallet: IdOrLabel,
-    /// The frozen address.
+    /// The address.
     #[arg(long)]
     address: String,
 }
 
-impl FrozenBalanceCommand {
+impl Unlock {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let (Self::Release { place, .. } | Self::WriteOff { place, .. }) = self;
-        let (id, wallet) = session.fetch::<Wallet>(&place.wallet)?;
-        let address: Address = parse_argument("--address", &place.address)?;
-        match self {
-            Self::Release { asset, .. } => {
-                let action = format!("release the {} at {address}", asset.symbol());
-                let release = ReleaseFrozenBalance { wallet: id, address, asset: *asset };
-                session.propose(release, &action, stdout)
-            }
-            Self::WriteOff { amount, height, account, .. } => {
-                let (asset, amount) = amount.on(wallet.network, session)?;
-                let (height, account) = (*height, session.find::<Account>(account)?);
-                let action = format!("write off the {} at {address}", asset.symbol());
-                let write_off =
-                    WriteOffFrozenBalance { wallet: id, address, asset, amount, height, account };
-                session.propose(write_off, &action, stdout)
-            }
-        }
+        let wallet = session.find::<Wallet>(&self.place.wallet)?;
+        let address: Address = parse_argument("--address", &self.place.address)?;
+        let action = format!("release the {} at {address}", self.asset.symbol());
+        session.propose(
+            ReleaseFrozenBalance { wallet, address, asset: self.asset },
+            &action,
+            stdout,
+        )
+    }
+}
+
+impl WriteOff {
+    pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let (id, wallet) = session.fetch::<Wallet>(&self.place.wallet)?;
+        let address: Address = parse_argument("--address", &self.place.address)?;
+        let (asset, amount) = self.amount.on(wallet.network, session)?;
+        let (height, account) = (self.height, session.find::<Account>(&self.account)?);
+        let action = format!("write off the {} at {address}", asset.symbol());
+        let write_off = WriteOffBalance { wallet: id, address, asset, amount, height, account };
+        session.propose(write_off, &action, stdout)
     }
 }

@@ -24,7 +24,7 @@ use crate::{
     display::{amount, joined, message, optional, short_id, time, words},
     keys::rotation::{RotateAll, WalletRotation},
     ledger::{
-        frozen_balance::FrozenBalanceCommand,
+        frozen_balance::{Unlock, WriteOff},
         liquidity::TransferFunds,
         new_wallet::CreateWallet,
         pool::{PoolOptions, pool_name},
@@ -134,9 +134,17 @@ pub(crate) enum WalletCommand {
     /// call data from any account.
     #[command(after_help = "Example:\n  strongroom wallet safe \"Cold ETH\"")]
     Safe(WalletArgument),
-    /// Release or write off tokens that their issuer has frozen.
-    #[command(subcommand)]
-    FrozenBalance(FrozenBalanceCommand),
+    /// Propose to unlock tokens after their issuer's freeze ends.
+    #[command(after_help = "Example:\n  \
+        strongroom wallet unlock ethereum/usdc --wallet \"Hot ETH\" \
+        --address 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed")]
+    Unlock(Unlock),
+    /// Propose to write off a shortfall or seized tokens.
+    #[command(after_help = "Example:\n  \
+        strongroom wallet write-off \"500 USDC\" --wallet \"Hot ETH\" \
+        --address 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed --height 21000000 --account \
+        Losses")]
+    WriteOff(WriteOff),
 }
 
 #[derive(Args)]
@@ -217,7 +225,8 @@ impl WalletCommand {
                 let safe: Received<SafeWallet> = session.get(&format!("/wallets/{id}/safe"))?;
                 stdout.report(&safe, describe_safe(session, &safe))
             }
-            Self::FrozenBalance(command) => command.run(session, stdout),
+            Self::Unlock(command) => command.run(session, stdout),
+            Self::WriteOff(command) => command.run(session, stdout),
         }
     }
 }

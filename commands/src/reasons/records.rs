@@ -55,7 +55,7 @@ strongroom_domain::define_reasons! {
         "the token's issuer has frozen deposit address {address}, so {amount} of client {client} \
          is locked",
         next "Contact the issuer. A finalized sweep unlocks the funds. If the issuer destroys them, \
-         propose `write_off_frozen_balance`";
+         propose `write_off_balance`";
     omnibus_address_frozen(address: &Address, wallet: WalletId, amount: AssetAmount) =
         "the token's issuer has frozen omnibus address {address} of wallet {wallet} with {amount}, \
          so the wallet can neither pay nor sweep the token",

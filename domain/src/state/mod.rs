@@ -425,6 +425,8 @@ impl State {
     ) -> Result<(), Corrupt> {
         if let WalletEvent::AddressDerived(_) = event {
             self.reconciliation.attestations.prune(AttestedFact::SafeDeployed(id));
+        } else if let WalletEvent::BalanceWrittenOff(lost) = event {
+            self.reconciliation.write_off(id, lost.asset, lost.amount);
         }
         self.wallets.entry(id).or_default().evolve(event, time)
     }

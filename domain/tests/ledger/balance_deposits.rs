@@ -17,7 +17,7 @@ use crate::{
     gas_station::{
         self, KEY, WALLET, client_address, omnibus_address, requested, sign_and_broadcast, total,
     },
-    governance::proposal_id,
+    governance::{proposal_id, propose},
     institution::*,
     ledger::*,
     names::*,
@@ -31,8 +31,9 @@ use strongroom_domain::{
     creditable_surplus, decide,
     deposit::{DepositSeen, HeldOutcome},
     proposal::HoldDeposit,
+    proposal::WriteOffBalance,
     reasons,
-    reconciliation::{DiscrepancyFound, DiscrepancyKind},
+    reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
     screening::{ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     snapshot,
     transfer::ReturnPurpose,
@@ -371,6 +372,54 @@ fn an_open_shortfall_blocks_balance_deposits() {
         ..balance_discrepancy(1, 5)
     }));
     ledger.refused(report(balance_deposit(payment(9, 700), 50_700)), ErrorCode::DiscrepancyState);
+}
+
+/// Otherwise the rest could never be moved, because sweeps and rotations take the whole balance.
+#[test]
+fn a_quorum_writes_off_no_more_than_a_shortfall() {
+    let mut ledger = gas_station::ledger_with_gas_station();
+    gas_station::native_deposit(&mut ledger, 2, 50_000);
+    let write_off = |units| {
+        let (address, amount) = (client_address(), Amount::new(units));
+        WriteOffBalance {
+            wallet: WALLET,
+            address,
+            asset: ETH,
+            amount,
+            height: 9,
+            account: ETH_ACCOUNT,
+        }
+        .into()
+    };
+    ledger.refused(propose(&ledger, 1, write_off(700)), ErrorCode::FreezeState);
+    let kind = DiscrepancyKind::Balance {
+        wallet: WALLET,
+        asset: ETH,
+        ledger: Amount::new(50_000),
+        chain: Amount::new(49_300),
+        largest: Vec::new(),
+        block: block(9),
+    };
+    let found = DiscrepancyFound { kind: kind.clone(), owner: ANN, ..balance_discrepancy(1, 5) };
+    let (discrepancy, reason) = (found.discrepancy, "stolen".to_owned());
+    ledger.run(Command::FindDiscrepancy(found));
+    let mut resolved = ledger.clone();
+    resolved.run(Command::ResolveDiscrepancy(DiscrepancyResolved {
+        discrepancy,
+        user: ANN,
+        reason,
+    }));
+    for ledger in [&mut resolved, &mut ledger] {
+        ledger.refused(propose(ledger, 1, write_off(701)), ErrorCode::AmountInvalid);
+        ledger.run(propose(ledger, 1, write_off(700)));
+        ledger.approve(proposal_id(1), &[ANN, BEN]);
+        ledger.refused(propose(ledger, 2, write_off(700)), ErrorCode::FreezeState);
+        assert!(ledger.state.reconciliation.needs_recording(&kind), "a second theft of that size");
+    }
+    assert_eq!(total(&ledger, ETH_ACCOUNT), 49_300);
+    let sweep = |units| Command::RequestInternalTransfer(requested(transfer(1), ETH, units, 500));
+    ledger.refused(sweep(50_000), ErrorCode::InternalTransfer);
+    ledger.run(sweep(49_300));
 }
 
 #[test]

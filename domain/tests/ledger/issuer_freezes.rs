@@ -25,7 +25,7 @@ use strongroom_domain::{
     attestation::AttestedFact,
     check_issuer_freeze, creditable_surplus,
     deposit::{DepositSeen, HeldOutcome},
-    proposal::{HoldDeposit, ProveReserves, ReleaseFrozenBalance, Subject, WriteOffFrozenBalance},
+    proposal::{HoldDeposit, ProveReserves, ReleaseFrozenBalance, Subject, WriteOffBalance},
     transfer::{AttemptAuthorized, Transfer},
 };
 
@@ -115,7 +115,7 @@ fn finalize(n: u8) -> Command {
 
 fn write_off(account: AccountId, units: u128) -> Subject {
     let (address, asset, amount) = (client_address(), tokens::usdc(), Amount::new(units));
-    WriteOffFrozenBalance { wallet: WALLET, address, asset, amount, height: 20, account }.into()
+    WriteOffBalance { wallet: WALLET, address, asset, amount, height: 20, account }.into()
 }
 
 fn release(address: Address) -> Subject {

@@ -20,7 +20,7 @@ use strongroom_domain::{
     account::AccountKind::{self, Client, House},
     deposit::{DepositSeen, HeldOutcome},
     policy::{Policy, PriceSource, ServiceFeeRules},
-    proposal::{HoldDeposit, WriteOffFrozenBalance},
+    proposal::{HoldDeposit, WriteOffBalance},
     screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     transfer::Blocked,
 };
@@ -224,14 +224,8 @@ impl Bookkeeper {
         ledger.run(Command::SeeDeposit { deposit: ETH.deposit(99), seen });
         ledger.credit_deposit(ETH, 99).unwrap();
         ledger.run(Command::FreezeBalance { wallet, address: address.clone(), asset });
-        let write_off = WriteOffFrozenBalance {
-            wallet,
-            address,
-            asset,
-            amount: amount(lost),
-            height: 200,
-            account,
-        };
+        let write_off =
+            WriteOffBalance { wallet, address, asset, amount: amount(lost), height: 200, account };
         ledger.pass_proposal(write_off.into());
         self.note(asset, Client, Flow::Deposits, 300);
         self.note(asset, Client, Flow::WriteOffs, -lost);

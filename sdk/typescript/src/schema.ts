@@ -1550,7 +1550,7 @@ export interface components {
              * @example transfer
              * @enum {string}
              */
-            kind: "transfer" | "book_transfer" | "key_ceremony" | "policy_change" | "users" | "reinstate" | "unfreeze" | "lift_unrecorded_halts" | "release_key" | "raise_max_fee" | "cancel_on_chain" | "change_key" | "rotate" | "signers" | "release_signer" | "prove_reserves" | "screening" | "confirm_on_chain" | "accept_list" | "set_client_status" | "admit_counterparty" | "release_frozen_balance" | "write_off_frozen_balance" | "hold_deposit" | "rename" | "extend_wallet";
+            kind: "transfer" | "book_transfer" | "key_ceremony" | "policy_change" | "users" | "reinstate" | "unfreeze" | "lift_unrecorded_halts" | "release_key" | "raise_max_fee" | "cancel_on_chain" | "change_key" | "rotate" | "signers" | "release_signer" | "prove_reserves" | "screening" | "confirm_on_chain" | "accept_list" | "set_client_status" | "admit_counterparty" | "release_frozen_balance" | "write_off_balance" | "hold_deposit" | "rename" | "extend_wallet";
             /**
              * @description The hash of the log entry that opened the request. The approval message contains it.
              * @example 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
@@ -4905,7 +4905,7 @@ export interface operations {
                  * @description Filter. What the request is about.
                  * @example transfer
                  */
-                kind?: "transfer" | "book_transfer" | "key_ceremony" | "policy_change" | "users" | "reinstate" | "unfreeze" | "lift_unrecorded_halts" | "release_key" | "raise_max_fee" | "cancel_on_chain" | "change_key" | "rotate" | "signers" | "release_signer" | "prove_reserves" | "screening" | "confirm_on_chain" | "accept_list" | "set_client_status" | "admit_counterparty" | "release_frozen_balance" | "write_off_frozen_balance" | "hold_deposit" | "rename" | "extend_wallet";
+                kind?: "transfer" | "book_transfer" | "key_ceremony" | "policy_change" | "users" | "reinstate" | "unfreeze" | "lift_unrecorded_halts" | "release_key" | "raise_max_fee" | "cancel_on_chain" | "change_key" | "rotate" | "signers" | "release_signer" | "prove_reserves" | "screening" | "confirm_on_chain" | "accept_list" | "set_client_status" | "admit_counterparty" | "release_frozen_balance" | "write_off_balance" | "hold_deposit" | "rename" | "extend_wallet";
                 /**
                  * @description Filter. The client whose funds the request is about: a transfer, a deposit under review, or a book transfer that debits one account.
                  * @example 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f

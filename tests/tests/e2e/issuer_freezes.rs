@@ -62,7 +62,7 @@ fn frozen_tokens_are_locked_until_a_sweep_or_a_write_off() {
     node.mine(1);
     let height = node.must("eth_blockNumber", json!([]));
     let height = u64::from_str_radix(&height.as_str().unwrap()[2..], 16).unwrap();
-    let write_off = json!({ "write_off_frozen_balance": {
+    let write_off = json!({ "write_off_balance": {
         "wallet": house.wallet, "address": seized.address.to_lowercase(), "asset": token,
         "amount": DEPOSITED.to_string(), "height": height, "account": seized.account,
     } });

@@ -12,7 +12,7 @@ use strongroom_domain::{
     deposit::Deposit,
     fact_content,
     governance::UserChange,
-    proposal::{ProposalKind, ReleaseFrozenBalance, Subject, WriteOffFrozenBalance},
+    proposal::{ProposalKind, ReleaseFrozenBalance, Subject, WriteOffBalance},
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
 use strongroom_projections::objects;
@@ -177,8 +177,7 @@ impl Application {
             hold_deposit.to = address.map_err(|error| ApiError::Address(format!("to: {error}")))?;
         }
         if let Subject::ReleaseFrozenBalance(ReleaseFrozenBalance { address, asset, .. })
-        | Subject::WriteOffFrozenBalance(WriteOffFrozenBalance { address, asset, .. }) =
-            &mut subject
+        | Subject::WriteOffBalance(WriteOffBalance { address, asset, .. }) = &mut subject
         {
             let canonical = parse_address(asset.network(), address.as_str());
             *address = canonical.map_err(|error| ApiError::Address(format!("address: {error}")))?;

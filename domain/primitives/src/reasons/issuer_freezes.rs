@@ -22,11 +22,17 @@ crate::define_reasons! {
         "{asset} is not a fungible token that address {address} holds";
     address_not_frozen(address: &Address, asset: Asset) =
         "the log has no issuer freeze of {asset} at address {address}";
+    nothing_to_write_off(address: &Address, asset: Asset) =
+        "{asset} isn't frozen at {address}, and its wallet has no shortfall",
+        next "Wait until reconciliation reports it";
+    write_off_after_last_event(last: u64) =
+        "on Lightning, a height is the number of one of the gate's events",
+        next "Name at most {last}";
     write_off_out_of_range(max: AssetAmount) =
-        "a write-off must be greater than zero and at most {max}, the frozen amount that no \
+        "a write-off must be greater than zero and at most {max}, the frozen or missing amount that no \
          transfer has reserved";
     write_off_unfunded(account: AccountId, amount: AssetAmount) =
-        "account {account} doesn't own the frozen address, and doesn't have {amount} available",
+        "account {account} doesn't own the address, and doesn't have {amount} available",
         next "Choose another account, or fund this one";
     write_off_blocked_by_holds(account: AccountId) =
         "pending withdrawals of account {account} have reserved the funds to write off",

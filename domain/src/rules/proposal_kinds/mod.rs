@@ -95,7 +95,7 @@ impl Subject {
             Self::SetClientStatus(action) => action,
             Self::AdmitCounterparty(action) => action,
             Self::ReleaseFrozenBalance(action) => action,
-            Self::WriteOffFrozenBalance(action) => action,
+            Self::WriteOffBalance(action) => action,
             Self::HoldDeposit(action) => action,
             Self::Rename(action) => action,
             Self::ExtendWallet(action) => action,

@@ -255,8 +255,8 @@ row! {
         currency: Option<Label> [example("usd")],
         /// `network_fee`: the account paid only a transfer's network fee. `service_fee`: it
         /// collected or refunded a service fee, or paid only that. `book_transfer`: money moved
-        /// between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the
-        /// issuer destroyed frozen tokens. `overdraft_covered`: funds that were no longer locked
+        /// between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: funds
+        /// were stolen, or their issuer destroyed them. `overdraft_covered`: funds that were no longer locked
         /// repaid an overdraft.
         purpose: PostingPurpose [filterable],
         /// The external ID of the withdrawal or book transfer.

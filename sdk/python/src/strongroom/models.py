@@ -865,7 +865,7 @@ class Approval(BaseModel):
     initiator_id: str
     """The user who opened the request, and who therefore can't approve it."""
     kind: str
-    """What the request is about. Known values: `transfer`, `book_transfer`, `key_ceremony`, `policy_change`, `users`, `reinstate`, `unfreeze`, `lift_unrecorded_halts`, `release_key`, `raise_max_fee`, `cancel_on_chain`, `change_key`, `rotate`, `signers`, `release_signer`, `prove_reserves`, `screening`, `confirm_on_chain`, `accept_list`, `set_client_status`, `admit_counterparty`, `release_frozen_balance`, `write_off_frozen_balance`, `hold_deposit`, `rename`, `extend_wallet`."""
+    """What the request is about. Known values: `transfer`, `book_transfer`, `key_ceremony`, `policy_change`, `users`, `reinstate`, `unfreeze`, `lift_unrecorded_halts`, `release_key`, `raise_max_fee`, `cancel_on_chain`, `change_key`, `rotate`, `signers`, `release_signer`, `prove_reserves`, `screening`, `confirm_on_chain`, `accept_list`, `set_client_status`, `admit_counterparty`, `release_frozen_balance`, `write_off_balance`, `hold_deposit`, `rename`, `extend_wallet`."""
     leaf: str
     """The hash of the log entry that opened the request. The approval message contains it."""
     leaf_position: int

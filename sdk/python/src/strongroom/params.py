@@ -96,7 +96,7 @@ class GetAddressesParams(TypedDict, total=False):
 class GetApprovalsParams(TypedDict, total=False):
     """The arguments of the operation `get_approvals`."""
 
-    kind: Literal["transfer", "book_transfer", "key_ceremony", "policy_change", "users", "reinstate", "unfreeze", "lift_unrecorded_halts", "release_key", "raise_max_fee", "cancel_on_chain", "change_key", "rotate", "signers", "release_signer", "prove_reserves", "screening", "confirm_on_chain", "accept_list", "set_client_status", "admit_counterparty", "release_frozen_balance", "write_off_frozen_balance", "hold_deposit", "rename", "extend_wallet"] | None
+    kind: Literal["transfer", "book_transfer", "key_ceremony", "policy_change", "users", "reinstate", "unfreeze", "lift_unrecorded_halts", "release_key", "raise_max_fee", "cancel_on_chain", "change_key", "rotate", "signers", "release_signer", "prove_reserves", "screening", "confirm_on_chain", "accept_list", "set_client_status", "admit_counterparty", "release_frozen_balance", "write_off_balance", "hold_deposit", "rename", "extend_wallet"] | None
     """Filter. What the request is about."""
     client_id: str | None
     """Filter. The client whose funds the request is about: a transfer, a deposit under review, or a book transfer that debits one account."""

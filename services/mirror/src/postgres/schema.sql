@@ -195,7 +195,7 @@ SELECT CASE WHEN b.purpose = 'write_off' THEN 'write_off' WHEN b.received > 0 TH
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
 FROM projections.postings b JOIN projections.proposals p ON p.proposal = b.proposal
   LEFT JOIN projections.accounts a ON a.account = b.account CROSS JOIN log.moment m;
-COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked_in, booked_out), tokens that their issuer removed (write_off), and transfers between the institution''s own wallets and addresses (internal). A batch appears as its withdrawals. The compliance server keeps Travel Rule messages.';
+COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked_in, booked_out), funds that were stolen or that their issuer removed (write_off), and transfers between the institution''s own wallets and addresses (internal). A batch appears as its withdrawals. The compliance server keeps Travel Rule messages.';
 COMMENT ON COLUMN movements.account_kind IS 'client, or house for the institution''s own funds.';
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';

@@ -92,7 +92,7 @@ pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
 }
 
 const POLICY_POWERS: &[&str] = &[
-    "change the policy, write off frozen balances and open proofs of reserves",
+    "change the policy, write off balances and open proofs of reserves",
     "rotate real funds to a less protected wallet, if it is larger than the keys quorum",
     "roll back the log, unless the users quorum is larger",
 ];

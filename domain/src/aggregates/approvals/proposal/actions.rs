@@ -124,15 +124,16 @@ pub struct ReleaseFrozenBalance {
     pub asset: Asset,
 }
 
-/// A proposal to remove frozen tokens from the ledger, because their issuer burned or seized them.
+/// A proposal to remove funds from the ledger: frozen tokens that their issuer burned or seized, or a
+/// shortfall on an account-based network.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct WriteOffFrozenBalance {
+pub struct WriteOffBalance {
     /// The wallet that has the address.
     pub wallet: WalletId,
-    /// The frozen address. It stays frozen, so later deposits to it are locked.
+    /// The address. If it is frozen, it stays so, and later deposits to it are locked.
     pub address: Address,
-    /// The frozen token.
+    /// The missing asset.
     pub asset: Asset,
     /// The amount that is gone, in base units.
     pub amount: Amount,

@@ -4,7 +4,7 @@ use super::{
     AcceptList, BookTransfer, CancelOnChain, ConfirmOnChain, ExtendWallet, HoldDeposit,
     KeyCeremony, LiftUnrecordedHalts, ProposedScreening, ProposedTransfer, ProveReserves,
     RaiseMaxFee, Reinstate, ReleaseFrozenBalance, ReleaseKey, ReleaseSigner, Rename,
-    SetClientStatus, Unfreeze, WriteOffFrozenBalance,
+    SetClientStatus, Unfreeze, WriteOffBalance,
 };
 use crate::aggregates::{
     compliance::counterparties::Counterparty,
@@ -97,7 +97,7 @@ proposal_kinds! {
     "admit_counterparty" = AdmitCounterparty(Counterparty), [Compliance] => compliance;
     "release_frozen_balance" = ReleaseFrozenBalance(ReleaseFrozenBalance), [SecurityOfficer, Initiator] => release;
     // A write-off can debit any account, so it needs as many approvals as the largest withdrawal.
-    "write_off_frozen_balance" = WriteOffFrozenBalance(WriteOffFrozenBalance), [SecurityOfficer, Initiator] => policy;
+    "write_off_balance" = WriteOffBalance(WriteOffBalance), [SecurityOfficer, Initiator] => policy;
     "hold_deposit" = HoldDeposit(HoldDeposit), [Compliance] => compliance;
     "rename" = Rename(Rename), [Initiator, KeyCustodian, SecurityOfficer] => keys;
     "extend_wallet" = ExtendWallet(ExtendWallet), [Initiator, KeyCustodian] => keys;

@@ -309,6 +309,27 @@ impl Reconciliation {
         kinds.filter_map(|kind| kind.gap().shortfall()).max()
     }
 
+    /// Returns how much of an asset a wallet is known to lack, whether or not a user has explained it.
+    pub(crate) fn missing(&self, wallet: WalletId, asset: Asset) -> Option<Amount> {
+        let explained = self.explained(&ReconciledRecord::Balance(wallet, asset));
+        self.shortfall(wallet, asset).max(explained.shortfall())
+    }
+
+    /// Lowers a wallet's shortfalls by what the ledger no longer counts. Otherwise the loss could be
+    /// written off twice, and would hide the next one.
+    pub(crate) fn write_off(&mut self, wallet: WalletId, asset: Asset, amount: Amount) {
+        let about = ReconciledRecord::Balance(wallet, asset);
+        for open in self.open.values_mut().filter(|open| open.kind.about() == about) {
+            if let DiscrepancyKind::Balance { ledger, chain, .. } = &mut open.kind {
+                *ledger = ledger.saturating_sub(amount).max(*chain);
+            }
+        }
+        if let Some((_, gap)) = self.explained.get_mut(&about.to_string()) {
+            let left = gap.shortfall().map(|missing| missing.saturating_sub(amount));
+            *gap = left.filter(|left| !left.is_zero()).map_or(Gap::None, Gap::Less);
+        }
+    }
+
     /// Closes a discrepancy and returns it. `None` means that it wasn't open, so the log is
     /// corrupt.
     fn close(&mut self, id: DiscrepancyId) -> Option<Discrepancy> {

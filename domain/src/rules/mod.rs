@@ -76,7 +76,7 @@ use crate::{
         ledger::wallet::Created,
         transfers::{
             freeze::FreezeEvent,
-            transfer::{self, InternalRequested},
+            transfer::{self, InternalRequested, TransferRequest},
         },
     },
     state::{Command, Event, State, Stream},
@@ -169,6 +169,11 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
                 .refuse(reasons::internal_transfer_has_external_id());
         } else {
             transfers::service_fees::check_absent(intent)?;
+            // A gas top-up's ID is derived too, and checked with it. No other may take an order's.
+            let is_top_up = |it: &InternalRequested| TransferRequest::from(it).is_gas_top_up();
+            if !matches!(command, C::RequestInternalTransfer(it) if is_top_up(it)) {
+                order::check_transfer_id(intent)?;
+            }
         }
     }
     if let C::RequestTransfer { proposal, .. }

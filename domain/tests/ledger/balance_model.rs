@@ -122,12 +122,14 @@ impl Model {
         let id = transfer(n);
         let Some(mined) = self.sweeps.get(&n).copied() else {
             let sweep = gas_station::requested(id, ETH, SWEPT, FEE);
-            if decide(
-                &self.ledger.state,
-                Command::RequestInternalTransfer(sweep.clone()),
-                self.ledger.now,
-            )
-            .is_ok()
+            let (state, request) = (&self.ledger.state, sweep.clone());
+            // An address signs one sweep at a time.
+            let is_booked = |n: &u8| {
+                let earlier = &state.transfers[&transfer(*n)];
+                matches!(earlier, Transfer::Confirmed(_)) || !earlier.is_open()
+            };
+            if self.sweeps.keys().all(is_booked)
+                && decide(state, Command::RequestInternalTransfer(request), self.ledger.now).is_ok()
             {
                 gas_station::sign_and_broadcast(&mut self.ledger, n, sweep);
                 self.sweeps.insert(n, None);

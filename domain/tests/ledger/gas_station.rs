@@ -166,6 +166,28 @@ pub(crate) fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
     Command::ConfirmTransfer { transfer, confirmed, change }
 }
 
+/// Otherwise the second could reserve the funds that an underpriced first one needs for its fee bump.
+#[test]
+fn an_address_has_one_sweep_at_a_time() {
+    let mut ledger = ledger_with_gas_station();
+    native_deposit(&mut ledger, 2, 50_000);
+    sign_and_broadcast(&mut ledger, 1, requested(transfer(1), ETH, 10_500, 500));
+    ledger.run(Command::RequestInternalTransfer(requested(transfer(2), ETH, 39_500, 500)));
+    let attempt = AttemptAuthorized {
+        key: KEY,
+        signers: vec![signer(1), signer(3)],
+        ..attempt_of(WALLET, 1)
+    };
+    let second = Command::AuthorizeAttempt {
+        transfer: transfer(2),
+        attempt,
+        spends: Spends::AccountNonce(1),
+    };
+    ledger.refused(second.clone(), ErrorCode::InternalTransfer);
+    ledger.run(confirmed(transfer(1), 1, Amount::new(10_000)));
+    ledger.run(second);
+}
+
 #[test]
 fn a_deposit_is_credited_immediately_but_spendable_only_after_its_sweep() {
     let mut ledger = ledger_with_gas_station();

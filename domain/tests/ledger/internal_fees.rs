@@ -106,9 +106,8 @@ fn a_top_up_counts_in_full_while_it_is_pending_and_not_at_all_if_it_fails_unsign
 fn a_max_fee_rises_as_far_as_the_policy_the_budget_and_the_amount_allow() {
     let mut ledger = ledger_with_gas_station();
     native_deposit(&mut ledger, 2, 60_000);
-    for n in 1..=2 {
-        sign_and_broadcast(&mut ledger, n, requested(transfer(n), ETH, 30_000, 600));
-    }
+    sign_and_broadcast(&mut ledger, 1, requested(transfer(1), ETH, 30_000, 600));
+    ledger.run(Command::RequestInternalTransfer(requested(transfer(2), ETH, 30_000, 600)));
     raise_to_limit(&mut ledger, transfer(1), 1_000);
     assert_eq!(ledger.execute(raise(transfer(1), 1_000)), Ok(vec![]), "it is idempotent");
     set_limits(&mut ledger, 5_000, 5_000);

@@ -231,7 +231,11 @@ fn an_internal_transfer_cannot_have_an_external_id() {
         submits: None,
     };
     let requested = InternalRequested { intent: intent.clone(), internal };
-    ledger.refused(Command::RequestInternalTransfer(requested), ErrorCode::ExternalIdInvalid);
+    let mut with_id = requested.clone();
+    with_id.intent.external_id = None;
+    for requested in [requested, with_id] {
+        ledger.refused(Command::RequestInternalTransfer(requested), ErrorCode::ExternalIdInvalid);
+    }
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
     ledger.refused(

@@ -1,10 +1,12 @@
 //! Reasons for refusing a sweep, gas top-up, rebalance, refill or other internal transfer.
 
-use crate::{AccountId, Address, Asset, Network, Reason, WalletId, reason::AssetAmount};
+use crate::{AccountId, Address, Asset, Network, Reason, TransferId, WalletId, reason::AssetAmount};
 
 crate::define_reasons! {
     internal_transfer_has_external_id() =
         "an internal transfer has no order, so it can't have an external ID";
+    address_has_open_transfer(transfer: TransferId) =
+        "transfer {transfer} from the same address must end first";
     gas_station_not_configured(network: Network) =
         "the policy has no gas station for {network}",
         next "Add one under `gas_station` in the policy";

@@ -143,6 +143,7 @@ pub(in crate::rules) fn authorize(
         pools::check_clients_covered(state, request)?;
         liquidity::check_liquidity_queue(state, &[request])?;
         super::max_balance::check_receiving_wallet(state, request)?;
+        internal_transfers::check_is_next(state, request)?;
         check_withdrawal_fees(state, intent.network(), [request], now)?;
     }
     check_released(request, request.delay_s, now)?;

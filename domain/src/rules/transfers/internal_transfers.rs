@@ -257,6 +257,25 @@ fn check_destination(
     }
 }
 
+/// Refuses to start a transfer that can empty its address while an automatic one has an earlier nonce
+/// there. That one's fee bump would need the funds that this one reserves, and neither could confirm.
+pub(in crate::rules) fn check_is_next(
+    state: &State,
+    request: &TransferRequest,
+) -> Result<(), Refusal> {
+    let intent = &request.intent;
+    let can_empty = request.is_sweep() || (request.has_rotation_budget() && intent.subtract_fee);
+    if !can_empty || !intent.network().funds().has_nonces() {
+        return Ok(());
+    }
+    let reserved = &state.active_wallet(intent.wallet)?.funds.balance()?.reserved;
+    let is_automatic = |id| state.request(id).is_ok_and(|it| it.kind.automatic().is_some());
+    match reserved.iter().find(|(id, it)| it.from == request.sender() && is_automatic(**id)) {
+        Some((earlier, _)) => refuse(reasons::address_has_open_transfer(*earlier)),
+        None => Ok(()),
+    }
+}
+
 /// Refuses a receiving wallet whose key is not active. An attacker may hold a quarantined key.
 pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Refusal> {
     let unusable = |Refusal { reason, .. }| {

@@ -25,6 +25,20 @@ fn last_offline_session(state: &State, signer: SignerId) -> Option<&OfflineSessi
     state.signers.get(&signer)?.offline_session.as_ref()
 }
 
+/// Returns whether the session came before the proposal that now cancels the transfer in `request`. The
+/// signer may have refused only because an earlier approval had expired.
+fn predates_cancellation(
+    state: &State,
+    session: &OfflineSessionCompleted,
+    request: &SignerRequest,
+) -> bool {
+    let SignerRequest::SignAlone { transfer, .. } = request else { return false };
+    let attempts = state.transfers.get(transfer).and_then(|transfer| transfer.attempts());
+    let opened =
+        attempts.and_then(|attempts| state.opened_at.get(&attempts.cancellation_approved_by?));
+    opened.is_some_and(|opened| session.head.position < opened.position)
+}
+
 impl Signers {
     fn awaited(&self) -> MutexGuard<'_, BTreeMap<SignerId, u32>> {
         self.0.awaited.lock().unwrap_or_else(PoisonError::into_inner)
@@ -49,9 +63,12 @@ impl Signers {
             let governance = state.governance.in_force().ok();
             governance.filter(|governance| governance.is_offline(signer))?;
             let offline_session = last_offline_session(state, signer);
-            let response = offline_session
-                .and_then(|offline_session| offline_session.response_to(request))
-                .cloned();
+            let response = offline_session.and_then(|session| {
+                let response = session.response_to(request)?;
+                let is_outdated = matches!(response, SignerResponse::Refused(_))
+                    && predates_cancellation(state, session, request);
+                (!is_outdated).then(|| response.clone())
+            });
             Some((offline_session.map_or(0, |offline_session| offline_session.number), response))
         })?;
         let reason = match response {

@@ -13,6 +13,8 @@ use strongroom_domain::{
     WalletId, audit::SignableAttempt, key::ActiveKey, reasons, transfer::ReturnPurpose,
 };
 
+use crate::signing_history::AttemptEffect;
+
 /// An approved attempt whose transaction does exactly what was approved. Obtain it only from
 /// [`check`].
 pub struct CheckedAttempt {
@@ -21,7 +23,7 @@ pub struct CheckedAttempt {
     /// The member withdrawals, if the transfer is a batch.
     ///
     /// This is also set for a cancellation, which unlocks their funds and so must conflict with
-    /// anything else that may have paid them.
+    /// anything else that may have paid them, unless a quorum has approved it.
     pub members: Vec<TransferId>,
     /// The attempt's number within the transfer.
     pub attempt: u32,
@@ -43,8 +45,8 @@ pub struct CheckedAttempt {
     pub payloads: Vec<SigningPayload>,
     /// Determines which other attempts are mutually exclusive with this one on chain.
     pub conflict_set: ConflictSet,
-    /// Whether the attempt is a cancellation.
-    pub cancels: bool,
+    /// Whether it pays or cancels.
+    pub effect: AttemptEffect,
 }
 
 /// Checks an attempt that the log authorizes. `me` is this signer, and `now` is the time on its own
@@ -79,7 +81,14 @@ pub fn check(
         bytes: attempt.unsigned.clone(),
         payloads: sign,
         conflict_set,
-        cancels: authorized.attempts().returns == Some(ReturnPurpose::Cancellation),
+        effect: match (
+            authorized.attempts().returns,
+            authorized.attempts().is_cancellation_approved(),
+        ) {
+            (Some(ReturnPurpose::Cancellation), true) => AttemptEffect::ApprovedCancellation,
+            (Some(ReturnPurpose::Cancellation), false) => AttemptEffect::Cancellation,
+            (Some(ReturnPurpose::Cpfp { .. }) | None, _) => AttemptEffect::Payment,
+        },
     })
 }
 

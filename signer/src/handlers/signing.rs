@@ -80,7 +80,7 @@ impl Signer {
             spending: spending.clone(),
         };
         let pending =
-            self.signing_history.reserve_attempt(maybe_signed, checked.cancels, head, now)?;
+            self.signing_history.reserve_attempt(maybe_signed, checked.effect, head, now)?;
         // The attempt's check required recent cosignatures, so the clock isn't far ahead.
         usage.evict(now);
         usage.add(&spending);
@@ -141,8 +141,10 @@ impl Signer {
                 .map_err(|refusal| refusal.for_member(member.intent.transfer))?;
         }
         require_not_restoring(authorized.key(), self.id)?;
-        // Otherwise funds could move to a wallet whose key is lost.
+        // Otherwise funds could move to a wallet whose key is lost. Such a transfer must still end.
+        let attempts = authorized.attempts();
         if let Some((receiving, _)) = authorized.receiver()
+            && !(cancels || attempts.winds_down(attempts.returns))
             && follower.required_positions().last_proof_of_possession(receiving.key).is_none()
         {
             return refuse(ErrorCode::KeyUnproven, reasons::signer_receiver_key_unproven());

@@ -5,7 +5,7 @@
 //! (one candidate transaction of a transfer) is recorded durably before any key is used, and is
 //! tracked while its transfer is unfinished. A second attempt of the transfer is accepted only if
 //! at most one of the two can take effect on chain, or if the first has expired and the log wasn't
-//! rolled back since. An *abstention* is a promise never to sign a transfer's payment.
+//! rolled back since. Only a quorum's cancellation is exempt. An *abstention* is a promise never to sign a transfer's payment.
 //!
 //! The journal also records the *acknowledged* head, which the log copy must reach. With it go
 //! periodic *marks*, each stating that all entries up to a position had arrived by a given time
@@ -89,6 +89,19 @@ pub struct CosignedTree {
     pub size: u64,
     /// The Merkle root of those entries.
     pub root: Digest,
+}
+
+/// What an attempt does, which decides the earlier records that can rule it out.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AttemptEffect {
+    /// A payment or its CPFP child. An abstention rules it out, and so does an attempt that it doesn't
+    /// exclude.
+    Payment,
+    /// A cancellation, which is allowed after an abstention.
+    Cancellation,
+    /// A cancellation that a quorum has approved. It need only exclude the attempts in the log:
+    /// otherwise one that a rollback has lost would lock the transfer's new reservation for good.
+    ApprovedCancellation,
 }
 
 /// An attempt that may have been signed.
@@ -427,26 +440,29 @@ impl SigningHistory {
     ///
     /// The caller must hold the follower's lock, and call [`Self::make_durable`] after releasing
     /// it. `head` and `now` are the log head and the time at which the attempt was checked.
-    /// `cancels` marks a cancellation, which is allowed even after an abstention.
     ///
     /// # Errors
     ///
     /// Refuses a payment after an abstention, and any attempt that could take effect in addition to
-    /// an earlier one.
+    /// an earlier one, except for an [`AttemptEffect::ApprovedCancellation`].
     pub fn reserve_attempt(
         &self,
         maybe_signed: MaybeSigned,
-        cancels: bool,
+        effect: AttemptEffect,
         head: Head,
         now: Timestamp,
     ) -> Result<PendingSigning, Refusal> {
         let mut index = self.lock();
-        if !cancels && maybe_signed.transfers().any(|id| index.abstained.contains(&id)) {
+        if effect == AttemptEffect::Payment
+            && maybe_signed.transfers().any(|id| index.abstained.contains(&id))
+        {
             let reason = reasons::signer_has_abstained();
             return Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason));
         }
         let is_acknowledged = index.acknowledged.position >= head.position;
-        let earlier = maybe_signed.transfers().filter_map(|id| index.by_transfer.get(&id));
+        let ids =
+            maybe_signed.transfers().filter(|_| effect != AttemptEffect::ApprovedCancellation);
+        let earlier = ids.filter_map(|id| index.by_transfer.get(&id));
         // A batch's members share its earlier attempts, so compare each attempt only once.
         let mut compared = BTreeSet::new();
         for RecordedAttempt { maybe_signed: other, .. } in earlier.flatten() {

@@ -18,8 +18,10 @@ use strongroom_domain_testkit::TestLedger;
 use uuid::Uuid;
 
 use super::{
-    ArrivalMark, BannedParticipant, CosignedTree, FinishedOfflineSession, JournalRecord,
-    MaybeSigned, SigningHistory,
+    ArrivalMark,
+    AttemptEffect::{Cancellation, Payment},
+    BannedParticipant, CosignedTree, FinishedOfflineSession, JournalRecord, MaybeSigned,
+    SigningHistory,
 };
 use crate::{
     airgap::changes::ApprovalRules,
@@ -68,13 +70,13 @@ fn journal() -> (tempfile::TempDir, std::path::PathBuf) {
 
 /// Durably records an attempt that was checked at this log position. Panics if it is refused.
 fn record_signing(at: &SigningHistory, maybe_signed: &MaybeSigned, position: u64) {
-    let pending = at.reserve_attempt(maybe_signed.clone(), false, head(position), NOW).unwrap();
+    let pending = at.reserve_attempt(maybe_signed.clone(), Payment, head(position), NOW).unwrap();
     at.make_durable(pending).unwrap();
 }
 
 /// Tries to record an attempt that must be refused, and returns the error code.
 fn refusal(at: &SigningHistory, maybe_signed: &MaybeSigned) -> ErrorCode {
-    at.reserve_attempt(maybe_signed.clone(), false, head(9), NOW).err().unwrap().code
+    at.reserve_attempt(maybe_signed.clone(), Payment, head(9), NOW).err().unwrap().code
 }
 
 #[test]
@@ -108,7 +110,7 @@ fn an_unrelated_attempt_waits_until_the_recorded_one_expires() {
     let next = valid_for(7_200, attempt(1, 2, 8, 10));
     assert_eq!(refusal(&signing_history, &next), ErrorCode::TimeLock);
     let later = NOW.plus_seconds(3_600);
-    let pending = signing_history.reserve_attempt(next, false, head(9), later).unwrap();
+    let pending = signing_history.reserve_attempt(next, Payment, head(9), later).unwrap();
     signing_history.make_durable(pending).unwrap();
 }
 
@@ -127,7 +129,7 @@ fn an_attempt_from_before_a_rollback_never_expires() {
     let later = NOW.plus_seconds(3_600);
     for _before_and_after_compaction in 0..2 {
         let signing_history = open(&path);
-        let refusal = |next| signing_history.reserve_attempt(next, false, head(9), later).err();
+        let refusal = |next| signing_history.reserve_attempt(next, Payment, head(9), later).err();
         assert_eq!(refusal(expiring(1, 1, 8)).unwrap().code, ErrorCode::SignerAttemptConflict);
         assert_eq!(refusal(expiring(1, 1, 7)), None, "the same transaction can be signed again");
         assert_eq!(refusal(expiring(2, 2, 8)), None, "later attempts expire as usual");
@@ -145,7 +147,7 @@ fn after_an_abstention_only_a_cancellation_is_signed() {
     let signing_history = open(&path);
     assert_eq!(refusal(&signing_history, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConflict);
     let cancellation =
-        signing_history.reserve_attempt(attempt(1, 2, 7, 20), true, head(3), NOW).unwrap();
+        signing_history.reserve_attempt(attempt(1, 2, 7, 20), Cancellation, head(3), NOW).unwrap();
     signing_history.make_durable(cancellation).unwrap();
     // The abstention still applies after the cancellation.
     assert_eq!(refusal(&signing_history, &attempt(1, 3, 7, 30)), ErrorCode::SignerAttemptConflict);
@@ -156,7 +158,7 @@ fn an_attempt_excludes_others_before_it_is_on_disk() {
     let (_directory, path) = journal();
     let signing_history = open(&path);
     let pending =
-        signing_history.reserve_attempt(attempt(1, 1, 7, 10), false, head(3), NOW).unwrap();
+        signing_history.reserve_attempt(attempt(1, 1, 7, 10), Payment, head(3), NOW).unwrap();
     assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
     signing_history.make_durable(pending).unwrap();
 }
@@ -168,8 +170,8 @@ fn the_acknowledged_head_never_goes_back() {
     let first = attempt(1, 1, 7, 10);
     let second = attempt(2, 1, 8, 10);
     // Two concurrent requests, of which the one with the later head reaches the disk first.
-    let early = signing_history.reserve_attempt(first, false, head(3), NOW).unwrap();
-    let late = signing_history.reserve_attempt(second, false, head(4), NOW).unwrap();
+    let early = signing_history.reserve_attempt(first, Payment, head(3), NOW).unwrap();
+    let late = signing_history.reserve_attempt(second, Payment, head(4), NOW).unwrap();
     signing_history.make_durable(late).unwrap();
     signing_history.make_durable(early).unwrap();
     assert_eq!(signing_history.acknowledged(), head(4));
@@ -193,8 +195,9 @@ fn a_repeated_attempt_is_not_written_again() {
     // Two requests note the same attempt before either is on disk. The second must write the record
     // itself, because the first may never finish.
     let maybe_signed = attempt(2, 1, 8, 10);
-    let first = signing_history.reserve_attempt(maybe_signed.clone(), false, head(4), NOW).unwrap();
-    let second = signing_history.reserve_attempt(maybe_signed, false, head(4), NOW).unwrap();
+    let first =
+        signing_history.reserve_attempt(maybe_signed.clone(), Payment, head(4), NOW).unwrap();
+    let second = signing_history.reserve_attempt(maybe_signed, Payment, head(4), NOW).unwrap();
     signing_history.make_durable(second).unwrap();
     drop(first);
     drop(signing_history);
@@ -401,7 +404,7 @@ fn assert_cannot_pay(path: &Path, transfers: Range<u128>) {
     let (signing_history, later) = (open(path), NOW.plus_seconds(86_400));
     for transfer in transfers {
         let again =
-            signing_history.reserve_attempt(attempt(transfer, 2, 8, 10), false, head(9), later);
+            signing_history.reserve_attempt(attempt(transfer, 2, 8, 10), Payment, head(9), later);
         assert_eq!(again.err().unwrap().code, ErrorCode::SignerAttemptConflict, "{transfer}");
     }
 }

@@ -12,7 +12,7 @@ use super::*;
 use crate::{
     journal::Journal,
     rollback::AcceptedRollback,
-    signing_history::{MaybeSigned, SigningHistory},
+    signing_history::{AttemptEffect, MaybeSigned, SigningHistory},
 };
 
 const NOW: Timestamp = Timestamp::from_micros(1_800_000_000_000_000);
@@ -199,7 +199,9 @@ fn sign(path: &Path, transfer: u128, outflow: &Outflow) {
         expires: None,
         spending: spending.unwrap(),
     };
-    let pending = history.reserve_attempt(maybe_signed, false, Head::default(), NOW).unwrap();
+    let pending = history
+        .reserve_attempt(maybe_signed, AttemptEffect::Payment, Head::default(), NOW)
+        .unwrap();
     history.make_durable(pending).unwrap();
 }
 

@@ -126,9 +126,12 @@ fn cancellation_message(state: &State, id: TransferId) -> Message {
     let max = subsidy::max_cancellation_cost(state, request);
     let excess =
         phrase!("the gas station pays what is above {}", quantity(state, approved, native));
+    let was_rolled_back = state.governance.in_force().is_ok_and(|it| it.rollbacks > 0);
+    let lost = "that nothing signed in entries that a rollback abandoned has paid it, or still can";
     message
         .field("Max fee:", quantity(state, max, native))
         .fields("", (max > approved).then_some(excess))
+        .fields("CHECK FIRST:", was_rolled_back.then_some(lost))
 }
 
 /// Builds the approval message for closing a transfer because of a foreign transaction.

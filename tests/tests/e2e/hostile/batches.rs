@@ -9,6 +9,7 @@ use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::{
     Amount, Command, FreezeId, Network, TransferId, form_batch,
     freeze::{self, FreezeScope},
+    proposal::CancelOnChain,
     protocol::{SignerRequest, SignerResponse},
     transfer::{Abstention, BatchWithdrawal, ReturnAuthorized, ReturnPurpose},
     wallet::Utxo,
@@ -24,6 +25,7 @@ use uuid::Uuid;
 use super::{
     catalog::{Case, assert_response, case},
     cluster::Cluster,
+    governed::propose_and_approve,
     stuck::cancellation,
     witnesses::{certificate, resume, roll_back},
 };
@@ -222,5 +224,11 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
         ),
         &cluster.synced_signer(0).start_signing(batch, 2),
     );
+    // Otherwise nothing could end it.
+    propose_and_approve(
+        &mut cluster.ledger,
+        CancelOnChain { transfer: batch, excluded_by: None }.into(),
+    );
+    cluster.sign(&wallet, batch);
     cluster.assert_signs_withdrawal(&wallet);
 }

@@ -291,7 +291,7 @@ impl Attempts {
     /// Returns whether an attempt of the kind `returns` serves to end a transfer that is being
     /// canceled. Besides the cancellation, that is true of a CPFP child: if its payment confirms
     /// anyway, the transfer can't end without one.
-    pub(crate) const fn winds_down(&self, returns: Option<ReturnPurpose>) -> bool {
+    pub const fn winds_down(&self, returns: Option<ReturnPurpose>) -> bool {
         returns.is_some() && self.is_cancellation_decided()
     }
 

@@ -22,7 +22,7 @@ use crate::{
         assurance::{gate, observers},
         compliance::screening,
         decide_on,
-        transfers::{internal_transfers, own_node},
+        transfers::{internal_transfers, own_node, safe},
     },
     state::{State, Stream},
 };
@@ -135,10 +135,7 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
             .refuse(reasons::deposit_asset_wrong_network(seen.asset, wallet.network));
     }
     check_admitted(state, seen.asset)?;
-    // Owners sign no NFT transfer, so a client could never withdraw it.
-    if seen.asset.item().is_some() && state.is_safe(seen.wallet) {
-        return ErrorCode::DepositState.refuse(reasons::safe_only_pays(seen.wallet));
-    }
+    safe::check_can_hold(state, seen.wallet, seen.asset)?;
     if seen.is_utxo_token()
         && seen.locator
             != DepositSeen::token_locator(DepositSeen::transaction(&seen.locator), seen.asset)

@@ -13,9 +13,9 @@ use crate::{
         ledger::wallet::{self, ActiveWallet, Rotation, RotationApproved},
         policy::{EffectKind, Policy, RuleEffect, Scope},
     },
-    rules::{approval_message::cost_bearer_mark, ledger::pools},
+    rules::{approval_message::cost_bearer_mark, ledger::pools, transfers::safe},
 };
-use strongroom_primitives::WalletId;
+use strongroom_primitives::{Asset, WalletId};
 
 impl ProposalAction for Rotation {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
@@ -177,8 +177,8 @@ fn check_shared_key(state: &State, old: &ActiveWallet, new: &ActiveWallet) -> Re
 }
 
 /// Refuses to replace a successor that can still receive the funds, because users have already been
-/// told about it. One whose key is rotated or quarantined must be replaceable, or late deposits to the
-/// old wallet could never leave it.
+/// told about it. One whose key is rotated or quarantined must be replaceable, and so must a Safe if the
+/// old wallet has an NFT. Otherwise those funds could never leave.
 fn check_successor_change(
     state: &State,
     old: &ActiveWallet,
@@ -186,6 +186,12 @@ fn check_successor_change(
 ) -> Result<(), Refusal> {
     let earlier = old.rotation.as_ref().map(|approved| approved.rotation.successor);
     let Some(earlier) = earlier.filter(|earlier| *earlier != successor) else { return Ok(()) };
+    let can_hold = |token: Asset| {
+        old.funds.total(token).is_zero() || safe::check_can_hold(state, earlier, token).is_ok()
+    };
+    if !old.tokens().into_iter().all(can_hold) {
+        return Ok(());
+    }
     let earlier = state.active_wallet(earlier)?;
     let is_rotated = |id: &WalletId| state.active_wallet(*id).is_ok_and(|it| it.rotation.is_some());
     if state.key(earlier.key).existing()?.wallets.iter().any(is_rotated)

@@ -206,6 +206,7 @@ pub(in crate::rules) fn request(
     check_receiver(state, to)?;
     if internal.to != intent.wallet {
         to.check_not_rotated()?;
+        safe::check_can_hold(state, internal.to, intent.asset)?;
     }
     let command = transfer::Command::RequestInternal(requested.clone().into());
     let events = state.decide_transfer(intent.transfer, command)?;

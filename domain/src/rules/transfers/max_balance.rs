@@ -226,6 +226,7 @@ pub(in crate::rules) fn refill(
     let wallet = state.active_wallet(to)?;
     wallet.check_not_rotated()?;
     internal_transfers::check_receiver(state, wallet)?;
+    super::safe::check_can_hold(state, to, intent.asset)?;
     if new_proposal.initiator == UserId::SERVER {
         check_low(state, intent, to)?;
     } else {

@@ -144,3 +144,15 @@ pub(super) fn check_internal_transfer(
     }
     ErrorCode::InternalTransfer.refuse(reasons::safe_submission_mismatch())
 }
+
+/// Refuses an NFT for a Safe. Its owners sign no NFT transfer, so it could never leave.
+pub(in crate::rules) fn check_can_hold(
+    state: &State,
+    wallet: WalletId,
+    asset: Asset,
+) -> Result<(), Refusal> {
+    if asset.item().is_some() && state.is_safe(wallet) {
+        return ErrorCode::DepositState.refuse(reasons::safe_only_pays(wallet));
+    }
+    Ok(())
+}

@@ -147,6 +147,8 @@ fn a_client_has_at_most_10_000_accounts() {
     }
     ledger.refused(open(last + 1, CLIENT), ErrorCode::CountLimit);
     ledger.write(open(last + 1, ClientId(id(10, 1)))).unwrap();
+    // A deposit on another network needs this one.
+    ledger.write(open_account(AccountId::derive(CLIENT, ETH), CLIENT, ETH)).unwrap();
 }
 
 #[test]

@@ -19,7 +19,7 @@ use strongroom_primitives::{
     AccountId, Asset, ClientId, ErrorCode, Refusal, Role, UserId, reasons,
 };
 
-/// The maximum number of accounts per client. Limited because signers keep all accounts in memory.
+/// The number of accounts from which on a client gets only its first in each asset. Limited because signers keep all accounts in memory.
 const MAX_ACCOUNTS: u32 = 10_000;
 
 /// Opens an account for a user, who must have the initiator role.
@@ -71,9 +71,8 @@ fn open_as(
         // credited in the native asset.
         return ErrorCode::AccountState.refuse(reasons::account_id_reserved_for_tokens());
     }
-    // Accounts in fungible tokens are exempt, because deposits open them and must not be refused.
-    // The policy's token list bounds their number.
-    let is_limited = asset.is_native() || asset.item().is_some();
+    // Deposits, siblings and gas stations need the derived account, so nothing may use up its place.
+    let is_limited = id != AccountId::derive(client, asset);
     if is_limited && state.account_holders.get(&client).is_some_and(|count| *count >= MAX_ACCOUNTS)
     {
         return ErrorCode::CountLimit.refuse(reasons::account_limit_reached(client, MAX_ACCOUNTS));

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use strongroom_domain::key::Protocol;
+use strongroom_domain::{KeyId, key::Protocol};
 use strongroom_secrets::{IfExists, SealError, Sealer, Secret};
 use thiserror::Error;
 use uuid::Uuid;
@@ -31,6 +31,12 @@ pub struct StoredShare {
 static_assertions::assert_not_impl_any!(
     StoredShare: std::fmt::Debug, std::fmt::Display, serde::Serialize
 );
+
+/// Returns the key and epoch of the share in a file with this name. See [`ShareName::path`].
+pub(crate) fn parse_file_name(name: &str) -> Option<(KeyId, u32)> {
+    let (key, epoch) = name.strip_prefix("share-")?.strip_suffix(".sealed")?.rsplit_once('-')?;
+    Some((key.parse().ok()?, epoch.parse().ok()?))
+}
 
 /// Identifies a stored share, and determines its file name and encryption context.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

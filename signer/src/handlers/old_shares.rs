@@ -12,17 +12,15 @@ use strongroom_domain::{
 };
 
 use super::{Signer, restoring::is_restored_to};
-use crate::follower::Follower;
+use crate::{follower::Follower, shares::parse_file_name};
 
-/// Returns the epochs whose shares this signer should no longer hold.
-fn unneeded_epochs(active: &ActiveKey, is_participant: bool, is_proven: bool) -> BTreeSet<u32> {
-    let next = active.change.as_ref().map(|change| change.epoch);
-    let epochs = (1..=active.last_epoch_allocated).filter(|epoch| Some(*epoch) != next);
+/// Returns whether this signer should no longer hold a share of `epoch`.
+fn is_unneeded(active: &ActiveKey, epoch: u32, is_participant: bool, is_proven: bool) -> bool {
+    let is_next = active.change.as_ref().is_some_and(|change| change.epoch == epoch);
     // Previous shares are kept until the new ones have a proof of possession. They aren't used, but
     // if the new ones can't sign, a rollback of the log needs them.
-    let is_replaced =
-        |epoch: &u32| *epoch != active.epoch && (is_proven || !active.former.contains_key(epoch));
-    epochs.filter(|epoch| !is_participant || is_replaced(epoch)).collect()
+    let is_replaced = epoch != active.epoch && (is_proven || !active.former.contains_key(&epoch));
+    epoch <= active.last_epoch_allocated && !is_next && (!is_participant || is_replaced)
 }
 
 impl Signer {
@@ -30,6 +28,7 @@ impl Signer {
     /// checkpoint.
     pub(super) fn destroy_old_shares(&self, follower: &Follower) {
         let Ok(verified) = follower.verified() else { return };
+        let mut stored = None;
         for (key, logged_key) in &verified.state().keys {
             let Ok(active) = logged_key.existing() else { continue };
             // No share change was ever requested, so only the initial shares exist.
@@ -47,10 +46,22 @@ impl Signer {
                 active.index_of(self.id).is_some() || is_restored_to(active, self.id);
             let is_proven = matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch)
                 && required_positions.last_proof_of_possession(*key).is_some_and(is_cosigned);
-            for epoch in unneeded_epochs(active, is_participant, is_proven) {
-                self.destroy_share(*key, epoch);
+            // The server can allocate any number of epochs, so don't try each.
+            let stored = stored.get_or_insert_with(|| self.stored_shares());
+            for &(_, epoch) in stored.range((*key, 0)..=(*key, u32::MAX)) {
+                if is_unneeded(active, epoch, is_participant, is_proven) {
+                    self.destroy_share(*key, epoch);
+                }
             }
         }
+    }
+
+    /// Returns the key and epoch of each share in the data directory.
+    fn stored_shares(&self) -> BTreeSet<(KeyId, u32)> {
+        let entries = fs::read_dir(&self.directory)
+            .inspect_err(|error| tracing::error!(%error, "can't look for old shares"));
+        let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
+        names.filter_map(|name| parse_file_name(name.to_str()?)).collect()
     }
 
     fn destroy_share(&self, key: KeyId, epoch: u32) {

@@ -84,6 +84,8 @@ fn addresses_are_derived_in_order_and_belong_to_an_account() {
     ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 0), code);
     ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 2), code);
     ledger.refused(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 1), code);
+    // A signed withdrawal to that address would turn into change, and could never be booked.
+    ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Change, 1), code);
     ledger.execute(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 1)).unwrap();
     let Command::DeriveAddress { wallet, mut derived } =
         derive(LTC_WALLET, address("rltc1qnew2"), Branch::Deposit, 2)

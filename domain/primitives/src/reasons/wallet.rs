@@ -1,6 +1,6 @@
 //! Refusals about a wallet's funds, addresses, rotation and tier.
 
-use crate::{Network, WalletId, reason::AssetAmount, OutPoint};
+use crate::{Network, OutPoint, WalletId, reason::AssetAmount};
 
 crate::define_reasons! {
     reservation_not_found() =
@@ -60,6 +60,8 @@ crate::define_reasons! {
         "transactions on {network} do not use account nonces";
     address_account_invalid() =
         "a deposit address must belong to an account, and a change address must not";
+    change_address_exists() =
+        "the wallet already has its change address";
     change_address_not_supported(network: Network) =
         "{network} is account-based, so its wallets have no change addresses";
     address_not_next(index: u32) =

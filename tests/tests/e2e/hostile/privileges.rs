@@ -329,7 +329,7 @@ fn unapproved_changes() -> Vec<Attack<ForgeEntries>> {
         ),
         attack!(
             "an attacker's address as a change address",
-            Stops(SignerAddress),
+            Stops(AddressState),
             |ledger, wallet| {
                 let path = AddressPath { branch: Branch::Change, index: 1 };
                 derived(ledger, wallet, path, unknown_address(wallet.network))
@@ -422,7 +422,8 @@ fn derived(
     let before = ledger.head();
     let account = (path.branch == Branch::Deposit).then_some(wallet.account);
     let derived = AddressDerived { address, path, account };
-    ledger.run(Command::DeriveAddress { wallet: wallet.id, derived });
+    let event = (Stream::Wallet(wallet.id), WalletEvent::from(derived.clone()).into());
+    ledger.force(Command::DeriveAddress { wallet: wallet.id, derived }, vec![event]);
     entries_since(ledger, before)
 }
 

@@ -313,6 +313,10 @@ impl ActiveWallet {
                 .refuse(reasons::change_address_not_supported(self.network));
         }
         let next = self.addresses.next_index(branch);
+        // A later change address would alter how a signed payment to it decodes.
+        if !is_deposit && next > 0 {
+            return ErrorCode::AddressState.refuse(reasons::change_address_exists());
+        }
         if self.addresses.contains_key(&derived.address) || index != next {
             return ErrorCode::AddressState.refuse(reasons::address_not_next(next));
         }

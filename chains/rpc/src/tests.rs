@@ -392,7 +392,12 @@ async fn a_payment_on_solana_is_found_by_its_receipt() {
         let meta = json!({ "err": null, "fee": 1, "preBalances": [], "postBalances": [] });
         json!({ "transaction": [STANDARD.encode(raw), "base64"], "meta": meta })
     };
-    let mentions = ["failed", "ours", "strangers"].map(|signature| {
+    // The same instructions, but the one that allocates the receipt does something else.
+    let mut decoy = raw.clone();
+    let signer = &raw[usize::from(raw[0]) * 64 + 5..][..32];
+    let allocate = [&[9, 0, 0, 0], signer].concat();
+    decoy[raw.windows(allocate.len()).position(|bytes| bytes == allocate).unwrap()] = 2;
+    let mentions = ["failed", "ours", "decoy", "strangers"].map(|signature| {
         let err = (signature == "failed").then_some("an error");
         json!({ "signature": signature, "slot": 1, "err": err })
     });
@@ -400,6 +405,7 @@ async fn a_payment_on_solana_is_found_by_its_receipt() {
         ("getGenesisHash", json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d")),
         ("getSignaturesForAddress", json!(mentions)),
         ("strangers", executed(&[])),
+        ("decoy", executed(&decoy)),
         ("ours", executed(&raw)),
     ];
     let node = connect(Network::SOLANA, serve(responses).await).unwrap();

@@ -6,7 +6,12 @@
 //! Every transaction of a transfer creates the transfer's *receipt*, an account that can be created
 //! only once (see `transaction.rs`).
 
-use super::{Key, address, message::Message};
+use super::{
+    Key, address,
+    message::{Call, Message},
+    program::SYSTEM,
+    transaction::ALLOCATE,
+};
 use crate::{TransactionError, family::bad};
 use bitcoin::base58;
 use strongroom_domain::{Address, BlockHash};
@@ -57,7 +62,9 @@ pub fn opened_account_indices(raw: &[u8]) -> Result<Vec<usize>, TransactionError
 pub fn receipt(raw: &[u8]) -> Option<Address> {
     let (_, message) = split(raw)?;
     let Message { calls, .. } = Message::parse(message).ok()?;
-    address::encode(calls.get(RECEIPT_CALL)?.accounts.first()?).ok()
+    // Anyone can name the address, but only our key can allocate it.
+    let allocates = |call: &&Call<'_>| call.program == SYSTEM && call.data.starts_with(&ALLOCATE);
+    address::encode(calls.get(RECEIPT_CALL).filter(allocates)?.accounts.first()?).ok()
 }
 
 /// Returns a signed transaction's recent blockhash, in base58.

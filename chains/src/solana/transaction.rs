@@ -236,7 +236,7 @@ const SET_UNIT_PRICE: [u8; 1] = [3];
 /// `SystemInstruction::Transfer`.
 const TRANSFER: [u8; 4] = [2, 0, 0, 0];
 /// `SystemInstruction::AllocateWithSeed`.
-const ALLOCATE: [u8; 4] = [9, 0, 0, 0];
+pub(super) const ALLOCATE: [u8; 4] = [9, 0, 0, 0];
 /// `AssociatedTokenAccountInstruction::CreateIdempotent`.
 const OPEN_TOKEN_ACCOUNT: [u8; 1] = [1];
 /// `TokenInstruction::TransferChecked`, which both token programs have.

@@ -211,6 +211,11 @@ impl<'a> TransferContext<'a> {
     /// One that is unreadable, costs more than the fee limit or never expires would lock the funds forever.
     fn check_bounded(&self, now: Timestamp) -> Result<(), Refusal> {
         let decoded = self.decode_current()?;
+        // It must keep decoding, and only a token that has an account can never be redefined.
+        let asset = self.attempts.request.intent.asset;
+        if let Some(other) = decoded.payments.iter().find(|payment| payment.asset != asset) {
+            return Err(mismatch(reasons::transaction_asset_mismatch(other.asset, asset)));
+        }
         self.total_cost(self.attempts.current.fee)?;
         ConflictSet::from(decoded).check_expiry(now)
     }
@@ -475,6 +480,15 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
 /// it spends funds that are not reserved for the transfer, it expires too late, or an earlier
 /// attempt could confirm as well.
 pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx, Refusal> {
+    check_reserving(context, now, |takes| takes)
+}
+
+/// Like [`check`]. `needed` maps what the attempt takes to what must be reserved for it.
+fn check_reserving(
+    context: &TransferContext<'_>,
+    now: Timestamp,
+    needed: fn(BTreeMap<ConflictKey, Amount>) -> BTreeMap<ConflictKey, Amount>,
+) -> Result<CheckedTx, Refusal> {
     let attempts = context.attempts;
     let wallet = context.wallet.active_wallet;
     let intent = &attempts.request.intent;
@@ -504,6 +518,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
     };
     check_leaves_change(attempts, &takes, context.total_cost(cost)?)?;
     // Any other funds may be reserved for other transfers.
+    let takes = needed(takes);
     if !wallet.funds.has_reserved(intent.transfer, &takes) {
         return Err(mismatch(not_reserved(&wallet.funds, intent.transfer, &takes)));
     }
@@ -876,7 +891,8 @@ fn check_attempt(
     // `check` examines the current attempt, so substitute this one.
     let mut attempts = context.attempts.clone();
     (attempts.current, attempts.returns) = (authorized.clone(), *returns);
-    check(&TransferContext { attempts: &attempts, ..*context }, time)?;
+    // A reorg may have shrunk the reservation since this was signed, to what another attempt cost.
+    check_reserving(&TransferContext { attempts: &attempts, ..*context }, time, without_cost)?;
     let sender = context.wallet.sender();
     let family = family(sender.network).map_err(invalid)?;
     let verified =

@@ -974,6 +974,10 @@ fn the_log_refuses_an_attempt_whose_expiry_or_fee_would_block_later_ones() {
     let far = tron::tests::until(&tron.wallet_context(), &tron.intent, NOW.plus_seconds(90_000));
     tron.record(tron.attempt(far));
     assert_eq!(bounded(&tron).unwrap_err(), "transaction_expiry_too_late");
+    let asset = tron.admit("usdt", "trc20:TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t");
+    let decoy = tron.payment(&Intent { asset, ..tron.intent.clone() }, &utxos(), NONCE);
+    tron.record(tron.attempt(decoy));
+    assert_eq!(bounded(&tron).unwrap_err(), "transaction_asset_mismatch");
 
     let mut solana = ApprovedWithdrawal::on(Network::SOLANA);
     let mut payment = solana.payment(&solana.intent, &utxos(), NONCE);
@@ -1456,6 +1460,11 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
         withdrawal.record(signed.clone());
         assert_eq!(complete(&withdrawal, 1), expected);
         assert_eq!(complete(&withdrawal, 2), Err(ErrorCode::SignerIntentMismatch));
+        // After a reorg, signers wouldn't sign it anymore, but it can still be mined.
+        withdrawal.reserve_native(PAID);
+        refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
+        assert_eq!(complete(&withdrawal, 1), expected);
+        withdrawal.reserve_native(PAID + MAX_FEE);
         for wrong in [
             AttemptSigned { raw: Bytes::default(), ..signed.clone() },
             AttemptSigned { transaction: "".into(), ..signed },

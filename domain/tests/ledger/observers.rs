@@ -853,6 +853,19 @@ fn a_misreported_token_is_replaced_without_leaving_its_utxo() {
     assert_eq!(total(&ledger, logged.account), 90);
 }
 
+/// Otherwise neither the real token nor its output could ever be credited.
+#[test]
+fn a_native_deposit_cannot_take_the_locator_of_a_token() {
+    let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
+    let seen = |id| ledger.state.deposits[&id].seen().unwrap().clone();
+    let squat = DepositSeen { locator: seen(token_deposit).locator, ..seen(native_deposit) };
+    ledger.run(Command::RevertDeposit { deposit: token_deposit });
+    ledger.refused(
+        Command::SeeDeposit { deposit: token_deposit, seen: squat },
+        ErrorCode::DepositState,
+    );
+}
+
 /// Otherwise the wallet would receive a fabricated token along with a real UTXO.
 #[test]
 fn the_native_asset_waits_until_the_token_in_its_utxo_is_observed() {

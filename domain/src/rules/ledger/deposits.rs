@@ -142,6 +142,10 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     {
         return ErrorCode::DepositState.refuse(reasons::deposit_token_locator_invalid());
     }
+    // Otherwise it could take the ID of a token in the same output.
+    if wallet.network.funds().has_utxos() && seen.asset.is_native() {
+        outpoint(&seen)?;
+    }
     if !can_credit(state, seen.account, seen.asset) {
         return ErrorCode::AccountState.refuse(reasons::credit_account_missing(seen.asset));
     }

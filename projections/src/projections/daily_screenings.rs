@@ -54,14 +54,18 @@ pub(super) fn count(
     }
 }
 
+/// Returns the outcome under which a decision to hold a deposit counts.
+pub(super) const fn held_outcome(ending: HeldOutcome) -> ScreeningOutcome {
+    match ending {
+        HeldOutcome::Returned => ScreeningOutcome::Returned,
+        HeldOutcome::Seized => ScreeningOutcome::Seized,
+    }
+}
+
 /// Returns the values of `screened` and `outcome`, if the event counts.
 fn classify(event: &Event) -> Option<(ScreenedItem, ScreeningOutcome)> {
     if let Event::Deposit(DepositEvent::Held(held)) = event {
-        let outcome = match held.ending {
-            HeldOutcome::Returned => ScreeningOutcome::Returned,
-            HeldOutcome::Seized => ScreeningOutcome::Seized,
-        };
-        return Some((ScreenedItem::Deposit, outcome));
+        return Some((ScreenedItem::Deposit, held_outcome(held.ending)));
     }
     if let Event::Transfer(
         TransferEvent::Blocked(Blocked { code, .. }) | TransferEvent::Refused(Refused { code, .. }),

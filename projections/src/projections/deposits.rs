@@ -3,14 +3,16 @@
 use super::{
     accounts::{account_owner, change_disputed},
     attestations::{attest, attested_facts, unattested, voided_fact},
+    daily_screenings,
     prices::{valuation, value_and_currency},
 };
 use crate::{
-    ApplyError, Cells, DepositOriginKind, DepositRow, DepositState, LoggedEvent, Rows, cells,
+    AccountRow, ApplyError, Cells, DepositOriginKind, DepositRow, DepositState, LoggedEvent, Rows,
+    ScreenedItem, cells,
 };
 use strongroom_domain::{
-    Amount, DepositId, Event, Stream, Txid,
-    account::AccountEvent,
+    AccountId, Amount, DepositId, Event, Stream, Txid,
+    account::{AccountEvent, Restricted},
     attestation::AttestedFact,
     deposit::{DepositEvent as E, DepositOrigin, DepositSeen, HeldOutcome, SeenAgain},
     reconciliation::ReconciliationEvent,
@@ -30,6 +32,9 @@ pub(super) fn apply(
         let is_opened =
             matches!(logged.event, Event::Reconciliation(ReconciliationEvent::ClaimRecorded(_)));
         return set_disputed(rows, id, is_opened);
+    }
+    if let Event::Account(AccountEvent::Restricted(restricted)) = logged.event {
+        return change_outcome(rows, restricted, logged);
     }
     let (Stream::Deposit(id), Event::Deposit(event)) = (logged.stream, logged.event) else {
         return Ok(());
@@ -51,13 +56,7 @@ pub(super) fn apply(
             enter(S::PendingScreening).and(with_depth(Some(queued.confirmations)))
         }
         E::Credited(credited) => enter(S::Credited).and(with_depth(Some(credited.confirmations))),
-        E::Held(held) => {
-            let state = match held.ending {
-                HeldOutcome::Returned => S::Returned,
-                HeldOutcome::Seized => S::Seized,
-            };
-            enter(state).with(DepositRow::account, held.account)
-        }
+        E::Held(held) => enter(held_state(held.ending)).with(DepositRow::account, held.account),
         E::Reverted(_) => {
             set_disputed(rows, id, false)?;
             enter(S::Reverted).and(with_depth(None)).and(unattested())
@@ -65,6 +64,35 @@ pub(super) fn apply(
         E::SeenAgain(SeenAgain { seen }) => enter(S::Confirming).and(payment(rows, logged, seen)?),
     };
     rows.update(&[&id], changes)
+}
+
+const fn held_state(ending: HeldOutcome) -> DepositState {
+    match ending {
+        HeldOutcome::Returned => DepositState::Returned,
+        HeldOutcome::Seized => DepositState::Seized,
+    }
+}
+
+/// Follows a later decision that turns a deposit's return into a seizure, or the reverse.
+fn change_outcome(
+    rows: &Rows<'_, DepositRow>,
+    restricted: &Restricted,
+    logged: &LoggedEvent<'_>,
+) -> Result<(), ApplyError> {
+    let (id, state) = (restricted.deposit, held_state(restricted.ending));
+    let row = rows.get(&[&id])?;
+    let before = row.get(DepositRow::state)?;
+    if before == state || !matches!(before, DepositState::Returned | DepositState::Seized) {
+        return Ok(());
+    }
+    // Once the deposit is paid out, a decision concerns only the remainder.
+    let account = rows.table::<AccountRow>().get(&[&AccountId::held(id)])?;
+    if account.get(AccountRow::total)? < row.get(DepositRow::amount)? {
+        return Ok(());
+    }
+    let outcome = daily_screenings::held_outcome(restricted.ending);
+    daily_screenings::count(&rows.table(), logged, ScreenedItem::Deposit, outcome)?;
+    rows.update(&[&id], cells!(DepositRow { state, changed_at: logged.time }))
 }
 
 /// Returns whether the event repeats a credited deposit that the state has pruned. A compromised server

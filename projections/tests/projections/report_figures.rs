@@ -7,7 +7,7 @@
 use crate::{
     histories::{base_ledger, try_choice},
     periods::{DAY_S, generator, signed, summary, today},
-    questions::read_model,
+    questions::{read_model, row},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_chains_testkit::{
@@ -28,8 +28,8 @@ use strongroom_domain_testkit::{
     TestLedger,
     commands::{self, open_house_account},
     compliance::{
-        ledger_with_sanctions_list, propose_as_compliance, propose_screening, read_list,
-        record_result, require_check,
+        ledger_with_sanctions_list, ledger_with_travel_rule, propose_as_compliance,
+        propose_screening, read_list, record_result, require_check,
     },
     institution::{price_key, quoted},
     ledger::active_policy,
@@ -39,7 +39,9 @@ use strongroom_domain_testkit::{
     },
     subsidies::gas_station,
 };
-use strongroom_projections::{Flow, PeriodSummary, ScreenedItem, ScreeningOutcome, ValuedAmount};
+use strongroom_projections::{
+    DEPOSITS, Flow, PeriodSummary, ScreenedItem, ScreeningOutcome, ValuedAmount,
+};
 
 const DAYS: u8 = 5;
 /// For how long the policy accepts a price: the day after a quote has one, and the next has none.
@@ -573,4 +575,22 @@ async fn every_screening_figure_matches_an_independent_count() {
     for outcome in ScreeningOutcome::ALL {
         assert!(seen.contains(&screening_name(ScreenedItem::Deposit, *outcome)), "{seen:?}");
     }
+}
+
+#[tokio::test]
+async fn a_return_that_becomes_a_seizure_is_reported_as_seized() {
+    let mut ledger = ledger_with_travel_rule();
+    let (deposit, seen) = commands::seen(LTC_WALLET, 9, 5_000);
+    ledger.run(Command::SeeDeposit { deposit, seen });
+    ledger.run(Command::CreditDeposit { deposit, confirmations: 3 });
+    for (n, ending) in [(1, HeldOutcome::Returned), (2, HeldOutcome::Seized)] {
+        let hold =
+            HoldDeposit { deposit, ending, to: address("rltc1qsender"), record: Digest([6; 32]) };
+        let proposed = propose_as_compliance(&ledger, 0x100 + n, hold.into());
+        let Command::Propose { proposal, .. } = proposed else { unreachable!() };
+        ledger.run(proposed);
+        ledger.approve(proposal, &[ANN, BEN]);
+    }
+    let (projections, _directory) = read_model(&ledger).await;
+    assert_eq!(row(&projections, &DEPOSITS, deposit).text("state"), "seized");
 }

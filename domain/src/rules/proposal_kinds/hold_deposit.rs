@@ -42,13 +42,17 @@ impl ProposalAction for HoldDeposit {
         ErrorCode::DepositState.refuse(reasons::deposit_not_pending_screening())
     }
 
-    /// If the deposit is already held, only its destination changes.
+    /// If the deposit is already held, only its destination and outcome change.
     fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let id = self.deposit;
         check_unchanged(state, id, approved.id)?;
         self.check(state, approved)?;
         let account = AccountId::held(id);
-        let restrict = account::Command::Restrict(Restricted { only_to: self.to.clone() });
+        let restrict = account::Command::Restrict(Restricted {
+            only_to: self.to.clone(),
+            deposit: id,
+            ending: self.ending,
+        });
         let Deposit::PendingScreening { seen, .. } = state.deposit(id) else {
             return state.decide_account(account, restrict);
         };

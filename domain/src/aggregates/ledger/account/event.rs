@@ -5,7 +5,7 @@
 //! unpaid. A *book transfer* moves funds between accounts without an on-chain transaction.
 
 use super::AccountKind;
-use crate::aggregates::events;
+use crate::aggregates::{events, ledger::deposit::HeldOutcome};
 use serde::{Deserialize, Serialize};
 use strongroom_primitives::{
     AccountId, Address, Amount, Asset, ClientId, DepositId, Label, ProposalId, TransferId, UserId,
@@ -30,6 +30,10 @@ events! {
     pub struct Restricted = "account.restricted" {
         /// The only permitted destination, such as the deposit's sender or an authority.
         pub only_to: Address,
+        /// The held deposit.
+        pub deposit: DepositId,
+        /// Whether that payment returns it, or hands it to an authority.
+        pub ending: HeldOutcome,
     }
 
     /// Journal entries were posted without a hold.

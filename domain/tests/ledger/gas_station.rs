@@ -8,11 +8,13 @@
 use crate::{commands::*, ledger::*, names::*, policy::enact, pruning::wait_until_pruned, tokens};
 use strongroom_domain::transfer::{ReturnAuthorized, ReturnPurpose};
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, ErrorCode, Intent,
-    KeyId, Network, Pool, ProposalId, Spends, TransferId, WalletId,
-    deposit::DepositSeen,
+    AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, Digest, ErrorCode,
+    Intent, KeyId, Network, Pool, ProposalId, Spends, TransferId, WalletId,
+    attestation::AttestedFact,
+    deposit::{DepositSeen, HeldOutcome},
     key::{CeremonyPlan, Protocol},
     policy::GasStation,
+    proposal::HoldDeposit,
     transfer::{AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer},
     wallet::{AddressDerived, ChainAccount, Tier},
 };
@@ -164,6 +166,30 @@ pub(crate) fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
     };
     let confirmed = Confirmed { fee: Amount::new(500), ..confirmed };
     Command::ConfirmTransfer { transfer, confirmed, change }
+}
+
+/// Otherwise the unused part of a subtracted fee would stay in the held account.
+#[test]
+fn the_gas_station_pays_the_fee_of_returning_a_held_deposit() {
+    let mut ledger = ledger_with_gas_station().with_observers();
+    let deposit = native_deposit(&mut ledger, 2, 50);
+    ledger.attest(AttestedFact::Deposit(deposit));
+    let usual = intent(1, WALLET, 50);
+    let (ending, to) = (HeldOutcome::Returned, usual.destination.clone());
+    let decision = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) };
+    ledger.run(crate::compliance::propose_as_compliance(&ledger, 0xe7, decision.into()));
+    ledger.approve(crate::governance::proposal_id(0xe7), &[ANN, BEN]);
+    let pay = |account| Command::RequestTransfer {
+        intent: Intent { account: Some(account), fee_account: Some(tokens::GAS), ..usual.clone() },
+        proposal: transfer_proposal(1),
+        initiator: INITIATOR,
+        expires_at: ledger.in_an_hour(),
+    };
+    let held = AccountId::held(deposit);
+    let [own, of_held] = [ETH_ACCOUNT, held].map(pay);
+    ledger.refused(own, ErrorCode::FeeAccount);
+    ledger.run(of_held);
+    assert!(ledger.state.accounts[&held].active().unwrap().available().is_zero());
 }
 
 /// Otherwise the second could reserve the funds that an underpriced first one needs for its fee bump.

@@ -560,10 +560,13 @@ impl Application {
 /// Returns the account that pays the network fee. `decide` refuses one that may not.
 fn fee_account(state: &State, request: &RequestTransaction, account: AccountId) -> AccountId {
     let RequestTransaction { wallet_id, asset, fee_account_id, .. } = request;
-    if asset.is_native() || fee_account_id.is_some() {
-        return fee_account_id.unwrap_or(account);
-    }
     let gas_station = gas_station_account(state, *wallet_id).ok();
+    if asset.is_native() || fee_account_id.is_some() {
+        let payer = state.accounts.get(&account).and_then(|account| account.active().ok());
+        let is_held = payer.is_some_and(|payer| payer.only_to.is_some());
+        let for_held = gas_station.filter(|_| is_held && !request.subtract_fee);
+        return fee_account_id.or(for_held).unwrap_or(account);
+    }
     let active_wallet = state.wallets.get(wallet_id).and_then(|wallet| wallet.active().ok());
     let owner = active_wallet.and_then(|active_wallet| {
         let (_, owner) = active_wallet.address_at(AddressPath::OMNIBUS)?;

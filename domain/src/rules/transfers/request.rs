@@ -270,12 +270,16 @@ fn check_token(policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
 }
 
 /// Checks the account that pays the network fee. A native-asset transfer without a service fee pays its
-/// own. Otherwise it comes from an account of the same client, or from its pool's gas station.
+/// own, unless it pays out a held deposit. Otherwise it comes from an account of the same client, or from its pool's gas station.
 fn check_fee_account(state: &State, intent: &Intent, client: ClientId) -> Result<(), Refusal> {
     let network = intent.network();
     let fee_account = intent.require_fee_account()?;
+    let is_gas_station = pools::gas_station_account(state, intent.wallet) == Ok(fee_account);
     if intent.asset.is_native() && intent.service_fee.is_none() {
-        if fee_account == intent.require_account()? {
+        let account = intent.require_account()?;
+        // Otherwise a held deposit could never be paid out in full.
+        let is_held = state.active_account(account)?.only_to.is_some();
+        if fee_account == account || (is_held && is_gas_station && !intent.subtract_fee) {
             return Ok(());
         }
         return ErrorCode::FeeAccount.refuse(reasons::fee_account_must_be_payer());
@@ -285,7 +289,6 @@ fn check_fee_account(state: &State, intent: &Intent, client: ClientId) -> Result
         return ErrorCode::FeeAccount
             .refuse(reasons::fee_account_wrong_asset(network, account.asset));
     }
-    let is_gas_station = pools::gas_station_account(state, intent.wallet) == Ok(fee_account);
     if account.client == client || is_gas_station {
         return Ok(());
     }

@@ -16,8 +16,8 @@ mod outflow;
 mod pricing;
 
 use super::{
-    CheckedTx, TransferContext, check, check_arrival, check_attempt, check_change, check_child,
-    check_leaves_change,
+    CheckedTx, TransferContext, check, check_arrival, check_attempt, check_attempts_expired,
+    check_change, check_change_outputs, check_child, check_event, check_leaves_change,
 };
 use crate::{
     Estimate, FAMILIES, Payer, PlanError, StuckTransfer, TxParams, WalletContext,
@@ -39,20 +39,21 @@ use k256::ecdsa::{Signature, SigningKey, signature::hazmat::PrehashSigner};
 use std::{collections::BTreeMap, fmt::Debug, str::FromStr};
 use strongroom_domain::{
     Address, AddressPath, Aggregate as _, Amount, Asset, AssetAmounts, Branch, Bytes, ErrorCode,
-    FundsModel, Intent, Network, Pool, Position, Refusal, SignatureKind, Timestamp, Token, Tokens,
-    TransferId, Txid,
+    Event, FundsModel, Intent, Network, Pool, Position, Refusal, SignatureKind, Stream, Timestamp,
+    Token, Tokens, TransferId, Txid,
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     reasons,
     transfer::{
         AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal, FeeSubsidized,
-        InternalRequested, InternalTransfer, ReturnAuthorized, ReturnPurpose, Transfer,
-        TransferEvent, TransferKind, TransferOrder, TransferRequest,
+        InternalRequested, InternalTransfer, ReturnAuthorized, ReturnPurpose, SafeSubmission,
+        Transfer, TransferEvent, TransferKind, TransferOrder, TransferRequest,
     },
     wallet::{
         ActiveWallet, Balance, ConflictKey, DerivedAddress, Funds, OutPoint, Reservation, Tier,
         Utxo, UtxoSet,
     },
 };
+use strongroom_domain_testkit::{TestLedger, names::ETH_WALLET};
 use strongroom_testkit::golden::{Golden, is_regenerating};
 
 /// The wallet's secp256k1 public key: the generator (SEC 2, section 2.4.1), so its private key is
@@ -500,6 +501,20 @@ fn a_refusal_names_the_field_that_differs() {
 }
 
 #[test]
+fn a_refusal_names_another_asset_or_network() {
+    let mut withdrawal = ApprovedWithdrawal::on(Network::POLYGON);
+    let native = withdrawal.intent.asset;
+    let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
+    let usdc = withdrawal.admit("usdc", "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359");
+    withdrawal.intent.asset = usdc;
+    let refusal = withdrawal.verify_attempt(payment.clone()).unwrap_err();
+    assert_eq!(refusal.reason, reasons::transaction_asset_mismatch(native, usdc));
+    (withdrawal.intent.asset, withdrawal.intent.network) = (native, Network::ETHEREUM);
+    let refusal = withdrawal.verify_attempt(payment).unwrap_err();
+    assert_eq!(refusal.reason, reasons::transaction_network_mismatch(Network::POLYGON));
+}
+
+#[test]
 fn a_refusal_distinguishes_a_wrong_nonce_from_a_short_reservation() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
     let [honest, other] =
@@ -929,6 +944,9 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
             result.map(drop).map_err(|refusal| refusal.code)
         };
         assert_eq!([after(599), after(600)], [Err(ErrorCode::TimeLock), Ok(())]);
+        // An attempt that expires sooner doesn't shorten the wait.
+        withdrawal.record(withdrawal.attempt(pay(&withdrawal, 2)));
+        assert_eq!(withdrawal.context().next_at(), Ok(Some(hours(5).plus_seconds(600))));
     }
     // A transaction may be valid for at most 24 hours.
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON_NILE);
@@ -948,8 +966,11 @@ fn no_unsigned_attempt_strands_a_transfer() {
         withdrawal.record(withdrawal.attempt(vec![0].into()));
         if network.funds().counts_unsigned_attempts() {
             assert!(withdrawal.context().check_bounded(NOW).is_err(), "{network}");
+            assert_eq!(withdrawal.context().replaceable(NOW).as_ref(), Ok(withdrawal.attempts()));
             withdrawal.verify_attempt(honest).unwrap();
             assert_eq!(withdrawal.context().check_bounded(NOW), Ok(()), "{network}");
+            let must_wait = withdrawal.context().next_at().unwrap().is_some();
+            assert_eq!(must_wait, network.funds() == FundsModel::AccountWithExpiry, "{network}");
         } else {
             assert!(withdrawal.context().replaceable(NOW).is_err(), "{network}");
             withdrawal.record(withdrawal.attempt(honest.clone()));
@@ -963,6 +984,15 @@ fn no_unsigned_attempt_strands_a_transfer() {
             }
         }
     }
+}
+
+/// It can still confirm, so a replacement must outbid it.
+#[test]
+fn a_signed_attempt_is_replaced_even_if_signers_would_now_refuse_it() {
+    let mut withdrawal = signed_on_litecoin(5_000_000);
+    withdrawal.reserve(&[utxo(2, 5_000_000)], NONCE);
+    withdrawal.record(withdrawal.attempt(vec![0].into()));
+    assert_eq!(withdrawal.context().replaceable(NOW).unwrap().current.attempt, 1);
 }
 
 #[test]
@@ -1542,6 +1572,49 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
     assert_eq!(verify_attempt(2), Err(ErrorCode::SignerIntentMismatch));
 }
 
+#[test]
+fn only_a_transfer_of_utxos_between_wallets_has_an_output_that_arrives() {
+    let signed = AttemptSigned { attempt: 1, raw: Bytes::default(), transaction: "".into() };
+    let arrival = |withdrawal: &ApprovedWithdrawal| {
+        let receiver = Some(withdrawal.wallet_context());
+        check_arrival(&TransferContext { receiver, ..withdrawal.context() }, &signed, 9)
+    };
+    let mut withdrawal = signed_on_litecoin(5_000_000);
+    assert_eq!(arrival(&withdrawal), Ok(()), "the successor of a wallet sees it as a deposit");
+    withdrawal.intent.destination =
+        key_address(&withdrawal.key, withdrawal.intent.network, CHANGE).unwrap();
+    for mut internal in [withdrawal, ApprovedWithdrawal::on(Network::ETHEREUM_DEV)] {
+        drop(internal.verify_internal_transfer(AddressPath::OMNIBUS, Bytes::default()));
+        assert_eq!(arrival(&internal), Ok(()), "{}", internal.intent.network);
+    }
+}
+
+#[test]
+fn a_transaction_without_an_expiry_never_counts_as_expired() {
+    let withdrawal = signed_on_litecoin(5_000_000);
+    let refusal = check_attempts_expired(&withdrawal.context(), NOW).unwrap_err();
+    assert_eq!(refusal.reason, reasons::transaction_never_expires());
+}
+
+/// The rules of `domain` can't compute the call that deploys a Safe.
+#[test]
+fn the_log_refuses_an_arbitrary_call_as_a_safes_deployment() {
+    let intent = ApprovedWithdrawal::on(Network::ETHEREUM_DEV).intent;
+    let submission = SafeSubmission { safe: ETH_WALLET, transfer: None, data: Bytes(vec![1]) };
+    let internal = InternalTransfer {
+        from: AddressPath::OMNIBUS,
+        to: intent.wallet,
+        rotation: None,
+        utxos: Vec::new(),
+        allows: None,
+        submits: Some(submission.into()),
+    };
+    let stream = Stream::Transfer(intent.transfer);
+    let event = Event::Transfer(InternalRequested { intent, internal }.into());
+    let refusal = check_event(&TestLedger::with_wallets().state, stream, &event, NOW).unwrap_err();
+    assert_eq!(refusal.reason, reasons::safe_submission_mismatch());
+}
+
 /// Returns ordinary fees for a UTXO network.
 fn utxo_tx_params(network: Network) -> TxParams {
     if network.has_tokens() {
@@ -1616,6 +1689,13 @@ fn a_batch_has_exactly_one_output_for_each_member() {
         ] {
             refused(with_batch(network, paid, &APPROVED).check(), ErrorCode::SignerIntentMismatch);
         }
+        let refusal = with_batch(network, &[3_000_000, 2_000_000, 4_000_000], &APPROVED).check();
+        let [paid, approved] =
+            [4_000_000, 3_000_000].map(|it| network.native_asset().amount(sats(it)));
+        assert_eq!(
+            refusal.unwrap_err().reason,
+            reasons::transaction_amount_mismatch(paid, approved)
+        );
     }
 }
 
@@ -1629,4 +1709,19 @@ fn the_cancellation_of_a_batch_must_have_change() {
     let takes = [(ConflictKey::Output(utxo(1, 900).outpoint), sats(900))].into();
     check_leaves_change(withdrawal.attempts(), &takes, sats(899)).unwrap();
     check_leaves_change(withdrawal.attempts(), &takes, sats(900)).unwrap_err();
+}
+
+#[test]
+fn signers_refuse_a_batchs_cancellation_that_burns_its_inputs() {
+    let mut batch = with_batch(Network::BITCOIN_REGTEST, &[60_000], &[60_000]);
+    let Transfer::Signing(attempts) = &mut batch.transfer else { panic!("not signing") };
+    attempts.request.intent.max_fee = sats(50_000_000);
+    let chain = bitcoin::Chain::for_network(Network::BITCOIN_REGTEST).unwrap();
+    let bump = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
+    let honest = cancel(chain, &[utxo(1, 50_000_000)], CHANGE, |path| batch.key_at(path), bump);
+    let mut psbt = ::bitcoin::Psbt::deserialize(honest.unwrap().to_bytes().as_slice()).unwrap();
+    psbt.unsigned_tx.output[0].value = ::bitcoin::Amount::ZERO;
+    let attempt = batch.attempt(psbt.serialize().into());
+    batch.record(ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt });
+    assert_eq!(batch.check().unwrap_err().reason, reasons::transaction_change_is_dust());
 }

@@ -71,6 +71,25 @@ fn neither_a_cancellation_nor_a_consolidation_may_split_its_change() {
 }
 
 #[test]
+fn a_fan_out_has_even_outputs_in_any_order() {
+    let (mut fan_out, unsigned) = planned(Network::BITCOIN, utxo(1, 1_000_007));
+    fan_out.record(fan_out.attempt(unsigned));
+    let mut decoded = fan_out.context().decode(&fan_out.attempts().current).unwrap();
+    decoded.change_amounts.sort_unstable_by(|a, b| b.cmp(a));
+    assert_eq!(check_change_outputs(fan_out.attempts(), &decoded), Ok(()));
+    let [first, .., last] = &mut decoded.change_amounts[..] else { panic!("one output") };
+    (*first, *last) = (first.saturating_add(sats(1)), last.saturating_sub(sats(1)));
+    let refusal = check_change_outputs(fan_out.attempts(), &decoded).unwrap_err();
+    assert_eq!(refusal.reason, reasons::transaction_fan_out_mismatch(20));
+
+    let Intent { asset, amount, destination, .. } = &fan_out.intent;
+    let dust = family(Network::BITCOIN).unwrap().min_payment(*asset, destination).unwrap();
+    decoded.change_amounts = vec![dust; 20];
+    decoded.cost = amount.saturating_sub(Amount::new(20 * dust.units()));
+    assert_eq!(check_change_outputs(fan_out.attempts(), &decoded), Ok(()), "the dust limit");
+}
+
+#[test]
 fn a_fan_out_into_dust_is_refused() {
     for network in NETWORKS {
         let units = if network.has_tokens() { 10_000_000 } else { 8_000 };

@@ -4,7 +4,10 @@
 //! is refused here therefore can't appear in any entry that signers accept.
 
 use crate::{commands::*, ledger::*, names::*};
-use strongroom_domain::{Amount, Command, ErrorCode, Timestamp, approval_message::Vote};
+use strongroom_domain::{
+    Amount, Command, ErrorCode, Timestamp, approval_message::Vote, attestation::AttestedFact,
+    audit::Violation,
+};
 
 #[test]
 fn a_vote_is_dated_before_its_proposal_expires() {
@@ -93,4 +96,12 @@ fn approvals_of_a_failed_transfer_do_not_count_for_another_one() {
     let Command::CastVote { vote, approver, key, evidence, .. } = old_vote else { unreachable!() };
     let again = Command::CastVote { proposal: transfer_proposal(2), vote, approver, key, evidence };
     ledger.refused(again, ErrorCode::ApprovalSignature);
+}
+
+#[test]
+fn an_entry_without_events_is_unlawful() {
+    let command = Command::WithdrawClaim { fact: AttestedFact::Outcome(transfer(1)) };
+    let violation = TestLedger::initialized().verify_forged(&command, &[]).unwrap_err();
+    let Violation::Unlawful { refusal, .. } = violation else { panic!("{violation}") };
+    assert_eq!(refusal.code, ErrorCode::LogUnlawful);
 }

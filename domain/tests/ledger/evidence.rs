@@ -28,7 +28,7 @@ use strongroom_domain::{
     UnattestedFact,
     account::LedgerAccount,
     approval_message::Vote,
-    attestation::{AttestedFact, ChainClaim},
+    attestation::{AttestedFact, ChainClaim, TransferOutcome},
     bookable_fee,
     deposit::{DepositOrigin, DepositSeen},
     fact_content,
@@ -89,6 +89,7 @@ fn without_observers_no_fee_exceeds_the_max_fee() {
         ledger.refused(with_fee(outcome.clone(), MAX_FEE + 1), ErrorCode::MaxFee);
         let fee = bookable_fee(&ledger.state, transfer(1), Amount::new(u128::MAX)).units();
         assert_eq!(fee, MAX_FEE);
+        assert_eq!(bookable_fee(&ledger.state, transfer(1), Amount::new(1)).units(), 1);
         ledger.clone().run(with_fee(outcome, fee));
     }
 }
@@ -171,6 +172,55 @@ fn claims_share_an_entry_unless_they_concern_the_same_fact() {
     ledger.refused(Command::RecordClaims(repeated), ErrorCode::AttestationInvalid);
     ledger.run(Command::RecordClaims(claims.to_vec()));
     assert_eq!(ledger.state.reconciliation.attestations.claims().count(), 2);
+}
+
+/// Otherwise the server could lock a deposit with a claim that no one can settle.
+#[test]
+fn a_claim_needs_observers() {
+    let claim = ChainClaim::DepositOrphaned(seen(ETH_WALLET, 3, 600_000).0);
+    let command = Command::RecordClaims(vec![claim]);
+    TestLedger::funded().refused(command.clone(), ErrorCode::AttestationInvalid);
+    let mut ledger = observed_ledger();
+    ledger.run(command.clone());
+    assert_eq!(ledger.execute(command), Ok(Vec::new()), "a repetition keeps its attestations");
+}
+
+#[test]
+fn a_claimed_outcome_names_a_signed_attempt_and_a_block() {
+    let claim = |attempt, hash: &str| {
+        let Command::ConfirmTransfer { mut confirmed, .. } = confirm(1, attempt, 5_000, None)
+        else {
+            unreachable!()
+        };
+        confirmed.block.hash = hash.to_owned().into();
+        Command::RecordClaims(vec![ChainClaim::Outcome(TransferOutcome::paid(
+            transfer(1),
+            &confirmed,
+        ))])
+    };
+    let mut ledger = observed_ledger();
+    outcomes(&mut ledger);
+    ledger.refused(claim(1, "01"), ErrorCode::AttemptState);
+    ledger.refused(claim(3, &"01".repeat(999)), ErrorCode::DepositState);
+    ledger.run(claim(3, "01"));
+}
+
+#[test]
+fn any_claim_but_a_fully_attested_reorg_can_be_withdrawn() {
+    let mut ledger = observed_ledger();
+    let [(confirmation, _), ..] = outcomes(&mut ledger);
+    ledger.attest_claim(&confirmation);
+    ledger.run(Command::WithdrawClaim { fact: AttestedFact::Outcome(transfer(1)) });
+    ledger.run_attested(confirmation);
+    let fact = ledger.claim(&stuck::revert_transfer(1)).unwrap();
+    let disputed = |network| ledger.state.reorg_claims(network).map(|(_, block)| block.clone());
+    assert!(disputed(ETH.network()).eq([block(1)]) && disputed(LTC.network()).eq([]));
+
+    let mut unobserved = ledger.clone();
+    enact(&mut unobserved, proposal_id(0x77), |policy| policy.observers.clear());
+    unobserved.run(Command::WithdrawClaim { fact });
+    ledger.attest_by(fact, &[FIRST]);
+    ledger.run(Command::WithdrawClaim { fact });
 }
 
 /// The observers scanned the payment's block before the reorg.

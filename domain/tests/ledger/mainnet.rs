@@ -256,17 +256,40 @@ fn a_change_is_checked_again_when_it_takes_effect() {
     ledger.refused(last_vote, ErrorCode::MainnetRule);
 }
 
+const MIRROR: UserId = UserId(Uuid::from_u128(0xf1));
+
+/// Enrolls [`MIRROR`], and passkeys 1, 2 and 5 of Ben, Cat and Ann for its origin. Cat's passkey 3 is
+/// for another one.
+fn with_mirror(mut config: GovernanceConfig) -> TestLedger {
+    config.approval_origins.insert(ORIGIN.to_owned());
+    config.service_accounts.push(service_account(MIRROR, &[Role::Relay], TestLedger::empty().now));
+    let mut ledger = TestLedger::new(config);
+    for (user, n) in [(BEN, 1), (CAT, 2), (CAT, 3), (ANN, 5)] {
+        let key = passkey_for(n, if n == 3 { ORIGIN } else { MIRROR_ORIGIN });
+        apply_user_change(&mut ledger, (10 + n).into(), UserChange::AddKey { user, key });
+    }
+    ledger
+}
+
+#[test]
+fn a_delisted_origin_is_no_second_one_where_funds_are_real() {
+    for (config, has_real_funds) in [(on_bitcoin(), true), (prepared(), false)] {
+        let (mut ledger, proposal) = (with_mirror(config), proposal_id(9));
+        let subject = UserChange::AddKey { user: DAN, key: passkey_for(4, MIRROR_ORIGIN) }.into();
+        let expires_at = ledger.in_an_hour();
+        ledger.run(Command::Propose { proposal, subject, initiator: MIRROR, expires_at });
+        ledger.run(passkey_vote(&ledger.state, proposal, CAT, 3, ORIGIN));
+        apply_user_change(&mut ledger, 1, list_origins(&[MIRROR_ORIGIN], &[]));
+        ledger.run(passkey_vote(&ledger.state, proposal, BEN, 1, MIRROR_ORIGIN));
+        let last = passkey_vote(&ledger.state, proposal, ANN, 5, MIRROR_ORIGIN);
+        let expected = if has_real_funds { Err(ErrorCode::MainnetRule) } else { Ok(()) };
+        assert_eq!(ledger.execute(last).map(drop).map_err(|refusal| refusal.code), expected);
+    }
+}
+
 #[test]
 fn a_passkey_that_a_mirror_proposes_needs_a_vote_from_a_second_origin() {
-    let (mirror, proposal) = (UserId(Uuid::from_u128(0xf1)), proposal_id(9));
-    let mut config = on_bitcoin();
-    config.approval_origins.insert(ORIGIN.to_owned());
-    config.service_accounts.push(service_account(mirror, &[Role::Relay], TestLedger::empty().now));
-    let mut start = TestLedger::new(config);
-    for (user, n, origin) in [(BEN, 1, MIRROR_ORIGIN), (CAT, 2, MIRROR_ORIGIN), (CAT, 3, ORIGIN)] {
-        let key = passkey_for(n, origin);
-        apply_user_change(&mut start, n.into(), UserChange::AddKey { user, key });
-    }
+    let (mirror, proposal, start) = (MIRROR, proposal_id(9), with_mirror(on_bitcoin()));
     let opened_by = |initiator| {
         let mut ledger = start.clone();
         // The mirror claims that the passkey is for the other origin.

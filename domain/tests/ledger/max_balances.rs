@@ -29,6 +29,7 @@ use strongroom_domain::{
         AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer, ReturnAuthorized,
         ReturnPurpose,
     },
+    usage::LateRequests,
     wallet::{AddressDerived, Tier, Utxo},
 };
 use strongroom_domain_testkit::names::any_failure;
@@ -142,6 +143,11 @@ fn only_the_excess_goes_to_the_colder_wallet() {
     let attempt = attempt_of(LTC_WALLET, 1);
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
     ledger.authorized(1, 1).unwrap();
+    let late = LateRequests::default();
+    assert_eq!(
+        ledger.verified.required_delay_by_own_clock(transfer, Some(ledger.now), &late),
+        Ok(0)
+    );
     ledger.execute(signed(1, 1)).unwrap();
     let Command::ConfirmTransfer { confirmed, mut change, .. } =
         confirm(1, 1, 999_500, Some(200_000))
@@ -263,13 +269,19 @@ fn a_wallet_with_a_quarantined_key_cannot_be_refilled() {
     let mut before = ledger.clone();
     ledger.execute(refill(&ledger, 1, &|_| ())).unwrap();
     approve(&mut ledger, 1);
-    ledger.authorized(1, 1).unwrap();
+    let signable = ledger.verified.authorized(transfer(1), 1, ledger.now).unwrap();
+    assert_eq!(signable.receiver().unwrap().0.key, FROST_KEY);
     for ledger in [&mut ledger, &mut before] {
         let quarantined = Quarantined { reason: any_failure(), culprit: None };
         ledger.execute(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
     }
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::InternalTransfer);
     before.refused(refill(&before, 1, &|_| ()), ErrorCode::InternalTransfer);
+    let payment = ledger.state.transfers[&transfer(1)].attempts().unwrap().current.clone();
+    let attempt = AttemptAuthorized { attempt: 2, ..payment };
+    let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
+    ledger.run(Command::AuthorizeReturn { transfer: transfer(1), returned });
+    assert_eq!(ledger.authorized(1, 2), Ok(()), "a cancellation pays the key nothing");
 }
 
 /// A child helps the payment, which an attacker may receive. But once a child is authorized, a

@@ -5,10 +5,14 @@
 //! the signer well after its timestamp. The signer then also evaluates it as of its arrival time,
 //! which can only refuse more requests, never fewer.
 
-use crate::{genesis::*, institution::*, ledger::*, names::*};
+use crate::{
+    commands::signed, genesis::*, governance::proposal_id, institution::*, ledger::*, names::*,
+    policy::enact, stuck,
+};
 use strongroom_domain::{
     Amount, ErrorCode, Timestamp,
     policy::{Day, Delay, Hours, LimitPer, PolicyRule, RuleEffect, Velocity, VelocityLimit},
+    transfer::ReturnPurpose,
     usage::{CountedRequest, LateRequests, SeenAt},
 };
 
@@ -116,4 +120,52 @@ fn the_signer_imposes_the_time_lock_on_a_late_request() {
         |arrived_at| ledger.verified.required_delay_by_own_clock(transfer(1), arrived_at, &late);
     assert_eq!(waits(None), Ok(0), "the timestamp of a timely request is trusted");
     assert_eq!(waits(Some(ledger.now)), Ok(60));
+}
+
+#[test]
+fn the_longer_of_the_approved_and_the_current_time_lock_applies() {
+    for (current_s, expected_s) in [(30, 60), (90, 90)] {
+        let mut ledger = TestLedger::funded();
+        let delay = |seconds| rule("all-wait", Delay { seconds });
+        enact(&mut ledger, proposal_id(1), |policy| policy.rules.push(delay(60)));
+        ledger.approve_transfer(1, LTC_WALLET, 1_000);
+        let approved_at = ledger.now;
+        ledger.wait(60);
+        ledger.run(ledger.attempt(1, 1));
+        enact(&mut ledger, proposal_id(2), |policy| {
+            *policy.rules.last_mut().unwrap() = delay(current_s);
+        });
+        let after = |seconds| {
+            let result =
+                ledger.verified.authorized(transfer(1), 1, approved_at.plus_seconds(seconds));
+            result.map(|signable| signable.delay_s()).map_err(|refusal| refusal.code)
+        };
+        assert_eq!(after(expected_s - 1), Err(ErrorCode::TimeLock));
+        assert_eq!(after(expected_s), Ok(expected_s));
+    }
+}
+
+#[test]
+fn a_late_request_needs_an_approval_but_its_cancellation_does_not_wait() {
+    let waits = |ledger: &TestLedger| {
+        let late = LateRequests::default();
+        let waits =
+            ledger.verified.required_delay_by_own_clock(transfer(1), Some(ledger.now), &late);
+        waits.map_err(|refusal| refusal.code)
+    };
+    let mut ledger = ledger_with_rule(rule("all-wait", Delay { seconds: 60 }));
+    ledger.run(ledger.request(1, LTC_WALLET, 1_000));
+    assert_eq!(waits(&ledger), Err(ErrorCode::SignerQuorum));
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.wait(60);
+    ledger.run(ledger.attempt(1, 1));
+    let mut unsigned = ledger.clone();
+    unsigned.run(stuck::authorize_return(&unsigned, 1, 2, ReturnPurpose::Cancellation, 900));
+    assert_eq!(waits(&unsigned), Ok(0));
+
+    ledger.run(signed(1, 1));
+    ledger.run(stuck::child(&ledger, 2, 1, 100));
+    assert_eq!(waits(&ledger), Ok(60));
+    stuck::propose_and_approve(&mut ledger, 1, stuck::cancel_on_chain(1));
+    assert_eq!(waits(&ledger), Ok(0), "only a child can end the transfer if its payment confirms");
 }

@@ -506,6 +506,17 @@ fn a_child_that_lost_its_approval_is_signed_once_the_transfer_is_being_canceled(
     ledger.run(propose(&ledger, 1, cancel_on_chain(1)));
     ledger.approve(proposal_id(1), &[ANN, CAT]);
     assert_eq!(ledger.authorized(1, 2), Ok(()));
+    ledger.run(suspend(OLA, CAT));
+    assert_eq!(ledger.authorized(1, 2).unwrap_err().code, ErrorCode::SignerQuorum);
+}
+
+#[test]
+fn signers_refuse_a_pending_fee_bump_once_a_cancellation_is_approved() {
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
+    ledger.run(authorize_payment(&ledger, 1, 2, 900));
+    propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
+    assert_eq!(ledger.authorized(1, 2).unwrap_err().code, ErrorCode::TransferState);
 }
 
 #[test]

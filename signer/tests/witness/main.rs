@@ -20,6 +20,7 @@ mod home;
 mod offline_sessions;
 mod required_witnesses;
 mod rollbacks;
+mod signing;
 mod snapshots;
 mod steps;
 mod unreadable;

@@ -11,9 +11,13 @@
 
 use std::fs;
 
-use strongroom_chains::bitcoin::{
-    Chain,
-    multisig::{CosignerSet, PartialSignatures, UnsignedTx},
+use strongroom_chains::{
+    TransferContext, admit,
+    bitcoin::{
+        Chain,
+        multisig::{CosignerSet, PartialSignatures, UnsignedTx},
+    },
+    family,
 };
 use strongroom_domain::{
     Bytes, Command, ErrorCode, FreezeId, KeyId, Network, ProposalId, Timestamp, TransferId, UserId,
@@ -24,6 +28,7 @@ use strongroom_domain::{
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
     reasons,
     signer::{OfflineSessionCompleted, Quarantined},
+    transfer::{AttemptSigned, PartiallySigned},
     wallet::Utxo,
 };
 use strongroom_domain_testkit::{
@@ -221,6 +226,51 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
     let signatures = signatures.iter().map(|signature| signature.array().unwrap()).collect();
     let partial = PartialSignatures { key_index: cosigner_set.signers[&home.me], signatures };
     unsigned.check_partial(&partial).unwrap();
+}
+
+/// With any of these, a compromised server could keep a cold withdrawal from ever ending.
+#[test]
+fn the_log_refuses_a_multisig_attempt_or_signature_that_is_garbage() {
+    let (mut home, transfer) = pending_withdrawal(VALID_S);
+    let verdict = |ledger: &TestLedger, command: &Command| {
+        admit(&ledger.state, command, ledger.now).map(drop).map_err(|refusal| refusal.code)
+    };
+    let mismatch = Err(ErrorCode::SignerIntentMismatch);
+    let mut first = home.ledger.history.last().unwrap().command.clone();
+    let Command::AuthorizeAttempt { attempt, .. } = &mut first else { panic!("{first:?}") };
+    let (key, unsigned) = (attempt.key, std::mem::take(&mut attempt.unsigned));
+    attempt.unsigned.0.push(0);
+    assert_eq!(verdict(&home.ledger.rewound(home.ledger.size() - 1), &first), mismatch);
+
+    let signed = signatures(&offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap(), transfer);
+    let cosigners = CosignerSet::from_key(home.ledger.state.keys[&key].active().unwrap()).unwrap();
+    let partial = |index: usize| {
+        let cosigner = u16::try_from(index % 3 + 1).unwrap();
+        let partial = PartiallySigned { attempt: 1, cosigner, signatures: signed.clone().unwrap() };
+        Command::RecordPartial { transfer, partial }
+    };
+    let own = cosigners.signers[&home.me];
+    assert_eq!(verdict(&home.ledger, &partial(own)), Ok(()));
+    assert_eq!(verdict(&home.ledger, &partial(own + 1)), mismatch);
+
+    // A transaction that confirms with signatures from elsewhere is recorded without any.
+    let sender = TransferContext::from_state(&home.ledger.state, transfer).unwrap().wallet.sender();
+    let bare = family(sender.network).unwrap().without_signatures(sender, &unsigned).unwrap();
+    let lacks_signatures = |ledger: &TestLedger| {
+        TransferContext::from_state(&ledger.state, transfer).unwrap().lacks_signatures()
+    };
+    assert!(!lacks_signatures(&home.ledger));
+    for index in [own, own + 1] {
+        home.ledger.run(partial(index));
+    }
+    for (raw, is_bare) in [(Bytes(vec![0]), false), (bare.raw, true)] {
+        let signed = AttemptSigned { attempt: 1, raw, transaction: bare.id.clone() };
+        let (mut ledger, command) =
+            (home.ledger.clone(), Command::RecordSigned { transfer, signed });
+        assert_eq!(verdict(&ledger, &command), if is_bare { Ok(()) } else { mismatch });
+        ledger.run(command);
+        assert_eq!(lacks_signatures(&ledger), is_bare);
+    }
 }
 
 /// A signer whose air gap is only simulated refuses to run a session if the log has enrolled it as

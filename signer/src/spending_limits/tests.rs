@@ -82,9 +82,10 @@ fn a_limit_holds_in_any_24_hours() {
     assert_eq!(count(usage, &ether(1, 60), 0), Ok(()));
     assert_eq!(count(usage, &ether(2, 41), 1), EXCEEDED);
     assert_eq!(count(usage, &ether(2, 40), 1), Ok(()));
-    assert_eq!(count(usage, &ether(3, 1), WINDOW_S - 1), EXCEEDED);
-    assert_eq!(count(usage, &ether(3, 61), WINDOW_S), EXCEEDED);
-    assert_eq!(count(usage, &ether(3, 60), WINDOW_S), Ok(()));
+    assert_eq!(count(usage, &ether(3, 1), 86_399), EXCEEDED);
+    assert_eq!(count(usage, &ether(3, 61), 86_400), EXCEEDED);
+    assert_eq!(count(usage, &ether(3, 60), 86_400), Ok(()));
+    assert_eq!(used_wei(usage, NOW), 100, "the first payment is evicted");
     assert_eq!(count(usage, &ether(4, u128::MAX), 9 * WINDOW_S), EXCEEDED);
 }
 
@@ -110,6 +111,30 @@ fn replacements_count_once_at_their_maximum() {
     assert_eq!(used_wei(usage, NOW.plus_seconds(WINDOW_S)), 0);
     count(usage, &ether(1, 100), WINDOW_S).unwrap();
     assert_eq!(used_wei(usage, NOW.plus_seconds(WINDOW_S)), 100);
+}
+
+#[test]
+fn a_higher_replacement_counts_for_24_hours_from_its_own_time() {
+    let usage = &mut SpendingUsage::default();
+    count(usage, &ether(1, 1), 0).unwrap();
+    count(usage, &ether(1, 100), WINDOW_S - 1).unwrap();
+    assert_eq!(count(usage, &ether(2, 1), WINDOW_S), EXCEEDED);
+}
+
+#[test]
+fn a_transactions_payments_and_fee_count_together() {
+    let usage = &mut SpendingUsage::default();
+    let debits = vec![debit(None, Some(STRANGER), 60), debit(None, None, 41)];
+    assert_eq!(count(usage, &outflow(1, debits), 0), EXCEEDED);
+}
+
+#[test]
+fn a_lowered_limit_still_allows_what_was_already_counted() {
+    let usage = &mut SpendingUsage::default();
+    let higher = SpendingLimits::parse("[spending_limits.ethereum]\nper_day = '1 ETH'").unwrap();
+    usage.add(&higher.admit(&ether(1, 200), usage, &Tokens::default(), NOW).unwrap());
+    assert_eq!(count(usage, &ether(1, 200), 0), Ok(()));
+    assert_eq!(count(usage, &ether(2, 1), 0), EXCEEDED);
 }
 
 /// On Solana, each attempt can cost its fee by failing.
@@ -253,6 +278,7 @@ fn a_configuration_error_says_what_is_wrong() {
         (tokens(&token(USDC, "1 USDC")), "expected `<standard>:<contract>`"),
         (tokens(&token(&id, "1")), "the token's symbol"),
         (tokens(&token(&id, "1 ETH")), "the token's symbol"),
+        (tokens(&token(&id, "1 BAYC#7")), "the token's symbol"),
         (tokens(&token(&id, "0.0000001 USDC")), "at most 6 decimal places"),
         (tokens(&format!("{usdc}, {}", token(&id.to_lowercase(), "2 USDC"))), "listed twice"),
     ] {
@@ -260,4 +286,16 @@ fn a_configuration_error_says_what_is_wrong() {
         let error = SpendingLimits::parse(&text).unwrap_err().to_string();
         assert!(error.contains(expected), "{text}: {error}");
     }
+}
+
+#[test]
+fn an_air_gapped_signer_has_no_limits_only_if_their_file_is_missing() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join(AIR_GAPPED_FILE);
+    let read = || SpendingLimits::from_directory(directory.path());
+    assert!(read().unwrap().is_empty());
+    std::fs::write(&path, "[spending_limits.ethereum]\nper_day = '1 ETH'").unwrap();
+    assert!(!read().unwrap().is_empty());
+    std::fs::write(&path, [0xff]).unwrap();
+    assert!(read().unwrap_err().to_string().contains(AIR_GAPPED_FILE));
 }

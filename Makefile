@@ -1,7 +1,7 @@
 # What users type. Each target installs what it needs first; `scripts/install` says what and why.
 
 .PHONY: help quick-start sandbox demo example stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
-        regenerate docs lint test test-docs test-e2e test-slow test-all attack deny fuzz bench bench-all bench-peers packages
+        regenerate docs lint test test-docs test-e2e test-slow test-all attack deny fuzz mutants bench bench-all bench-peers packages
 
 help:
 	@echo "make quick-start               start the sandbox, with a tour of withdrawals on Bitcoin, Litecoin and Ethereum"
@@ -32,6 +32,7 @@ help:
 	@echo "make attack                    run the attack simulator for a minute; ARGS='--minutes 480' for a night"
 	@echo "make deny                      check the dependencies for advisories and yanked versions, besides what lint checks"
 	@echo "make fuzz                      fuzz each decoder for ten CPU minutes in total; resumable (docs/internals/fuzzing.md)"
+	@echo "make mutants                   list the changes to signers' checks that no test notices (docs/internals/mutation-testing.md)"
 	@echo "make bench                     measure a production deployment, and plot the results"
 	@echo "make bench-all                 all benchmarks of docs/reference/benchmarks.md (hours)"
 	@echo "make bench-peers               compare the log and signatures with other systems"
@@ -41,7 +42,7 @@ SANDBOX = $(or $(CARGO_TARGET_DIR),target)/debug/strongroom-sandbox
 
 # These start with a Python script, or with Cargo.
 .PHONY: toolchain
-docs regenerate test-exhaustive test-docs test-e2e test-slow test-all attack fuzz packages: toolchain
+docs regenerate test-exhaustive test-docs test-e2e test-slow test-all attack fuzz mutants packages: toolchain
 toolchain:
 	@scripts/install rust build
 
@@ -131,6 +132,10 @@ deny:
 CPU_SECONDS = 600
 fuzz:
 	scripts/fuzz $(CPU_SECONDS)
+
+mutants:
+	@scripts/install tree_sitter
+	.tools/tree-sitter/bin/python scripts/mutants $(TESTS)
 
 bench:
 	@scripts/install softhsm litecoind postgres anvil safe bitcoin python_sdk matplotlib

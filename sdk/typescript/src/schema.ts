@@ -3092,7 +3092,7 @@ export interface components {
              */
             paid_decimal: string | null;
             /**
-             * @description `network_fee`: the account paid only a transfer's network fee. `service_fee`: it collected or refunded a service fee, or paid only that. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens. `overdraft_covered`: funds that were no longer locked repaid an overdraft.
+             * @description `network_fee`: the account paid only a transfer's network fee. `service_fee`: it collected or refunded a service fee, or paid only that. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: funds were stolen, or their issuer destroyed them. `overdraft_covered`: funds that were no longer locked repaid an overdraft.
              * @example deposit
              * @enum {string}
              */
@@ -5890,7 +5890,7 @@ export interface operations {
                  */
                 asset?: string;
                 /**
-                 * @description Filter. `network_fee`: the account paid only a transfer's network fee. `service_fee`: it collected or refunded a service fee, or paid only that. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens. `overdraft_covered`: funds that were no longer locked repaid an overdraft.
+                 * @description Filter. `network_fee`: the account paid only a transfer's network fee. `service_fee`: it collected or refunded a service fee, or paid only that. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: funds were stolen, or their issuer destroyed them. `overdraft_covered`: funds that were no longer locked repaid an overdraft.
                  * @example deposit
                  */
                 purpose?: "deposit" | "withdrawal" | "network_fee" | "service_fee" | "book_transfer" | "reversal" | "write_off" | "overdraft_covered";

@@ -369,7 +369,7 @@ class Posting(BaseModel):
     paid_decimal: str | None = Field(...)
     """`paid` in whole units."""
     purpose: str
-    """`network_fee`: the account paid only a transfer's network fee. `service_fee`: it collected or refunded a service fee, or paid only that. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens. `overdraft_covered`: funds that were no longer locked repaid an overdraft. Known values: `deposit`, `withdrawal`, `network_fee`, `service_fee`, `book_transfer`, `reversal`, `write_off`, `overdraft_covered`."""
+    """`network_fee`: the account paid only a transfer's network fee. `service_fee`: it collected or refunded a service fee, or paid only that. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: funds were stolen, or their issuer destroyed them. `overdraft_covered`: funds that were no longer locked repaid an overdraft. Known values: `deposit`, `withdrawal`, `network_fee`, `service_fee`, `book_transfer`, `reversal`, `write_off`, `overdraft_covered`."""
     received: int
     """What was credited to the account, in base units."""
     received_decimal: str | None = Field(...)

@@ -390,7 +390,7 @@ class GetPostingsParams(TypedDict, total=False):
     asset: str | None
     """Filter. What the account holds: a network and a currency on it."""
     purpose: Literal["deposit", "withdrawal", "network_fee", "service_fee", "book_transfer", "reversal", "write_off", "overdraft_covered"] | None
-    """Filter. `network_fee`: the account paid only a transfer's network fee. `service_fee`: it collected or refunded a service fee, or paid only that. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: the issuer destroyed frozen tokens. `overdraft_covered`: funds that were no longer locked repaid an overdraft."""
+    """Filter. `network_fee`: the account paid only a transfer's network fee. `service_fee`: it collected or refunded a service fee, or paid only that. `book_transfer`: money moved between accounts. `reversal`: a reorg undid a deposit or a withdrawal. `write_off`: funds were stolen, or their issuer destroyed them. `overdraft_covered`: funds that were no longer locked repaid an overdraft."""
     external_id: str | None
     """Filter. The external ID of the withdrawal or book transfer."""
     deposit_id: str | None

@@ -14,7 +14,7 @@ use strongroom_sandbox::journey::{Withdrawal, amounts, txid};
 use strongroom_testkit::golden::is_regenerating;
 
 /// The oldest release whose data this build can use.
-const RELEASE: &str = "0.9.0";
+const RELEASE: &str = "0.10.0";
 /// The file in the archive that lists its [`RecordedWallet`]s.
 const WALLETS: &str = "wallets.json";
 

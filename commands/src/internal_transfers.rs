@@ -229,6 +229,9 @@ impl InternalTransfers {
             if let Command::RequestInternalTransfer(requested) = &command
                 && simulations.begin(requested)
             {
+                if self.bus.read(|state| is_unfunded_sweep(state, requested)) {
+                    break (command, Some("reconciliation found a shortfall there".to_owned()));
+                }
                 match estimate(&self.bus, &self.nodes, &TransferRequest::from(requested)).await? {
                     Estimate::Fails { reason } => break (command, Some(reason)),
                     Estimate::Succeeds { gas } => {
@@ -555,6 +558,17 @@ fn not_allowed(refusal: &Refusal) -> Step {
 }
 
 /// Returns the address, or its derivation path if the log lacks it.
+/// Returns whether a sweep's address is known to lack funds. Not every node's simulation notices
+/// that, and the sweep would reserve the funds that a quorum needs to write off.
+fn is_unfunded_sweep(state: &State, requested: &InternalRequested) -> bool {
+    let (Intent { wallet, asset, network, .. }, from) =
+        (&requested.intent, requested.internal.from);
+    let address = active_wallet(state, *wallet).ok().and_then(|it| it.addresses.at(from));
+    !network.funds().has_utxos()
+        && from != AddressPath::OMNIBUS
+        && address.is_some_and(|it| state.reconciliation.is_short_at(*wallet, *asset, it))
+}
+
 fn address_text(from: &ActiveWallet, at: AddressPath) -> String {
     from.address_at(at).map_or_else(|| at.to_string(), |(address, _)| address.to_string())
 }

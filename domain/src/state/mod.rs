@@ -425,8 +425,11 @@ impl State {
     ) -> Result<(), Corrupt> {
         if let WalletEvent::AddressDerived(_) = event {
             self.reconciliation.attestations.prune(AttestedFact::SafeDeployed(id));
-        } else if let WalletEvent::BalanceWrittenOff(lost) = event {
-            self.reconciliation.write_off(id, lost.asset, lost.amount);
+        } else if let WalletEvent::BalanceWrittenOff(lost) = event
+            && let Some(Ok(wallet)) = self.wallets.get(&id).map(Wallet::active)
+            && let Some(address) = wallet.addresses.at(lost.path)
+        {
+            self.reconciliation.write_off(id, lost.asset, address, lost.amount);
         }
         self.wallets.entry(id).or_default().evolve(event, time)
     }

@@ -30,10 +30,9 @@ use strongroom_domain::{
     attestation::AttestedFact,
     creditable_surplus, decide,
     deposit::{DepositSeen, HeldOutcome},
-    proposal::HoldDeposit,
-    proposal::WriteOffBalance,
+    proposal::{HoldDeposit, Subject, WriteOffBalance},
     reasons,
-    reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
+    reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved, Shortfall},
     screening::{ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     snapshot,
     transfer::ReturnPurpose,
@@ -374,35 +373,39 @@ fn an_open_shortfall_blocks_balance_deposits() {
     ledger.refused(report(balance_deposit(payment(9, 700), 50_700)), ErrorCode::DiscrepancyState);
 }
 
-/// Otherwise the rest could never be moved, because sweeps and rotations take the whole balance.
-#[test]
-fn a_quorum_writes_off_no_more_than_a_shortfall() {
+fn write_off(address: Address, units: u128, height: u64) -> Subject {
+    let (amount, account) = (Amount::new(units), ETH_ACCOUNT);
+    WriteOffBalance { wallet: WALLET, address, asset: ETH, amount, height, account }.into()
+}
+
+/// Returns a ledger whose client's address should hold 50 000, and a finding in block 9 that the
+/// wallet lacks `missing`, of which it names 700 at that address.
+fn robbed(missing: u128) -> (TestLedger, DiscrepancyFound) {
     let mut ledger = gas_station::ledger_with_gas_station();
     gas_station::native_deposit(&mut ledger, 2, 50_000);
-    let write_off = |units| {
-        let (address, amount) = (client_address(), Amount::new(units));
-        WriteOffBalance {
-            wallet: WALLET,
-            address,
-            asset: ETH,
-            amount,
-            height: 9,
-            account: ETH_ACCOUNT,
-        }
-        .into()
-    };
-    ledger.refused(propose(&ledger, 1, write_off(700)), ErrorCode::FreezeState);
     let kind = DiscrepancyKind::Balance {
         wallet: WALLET,
         asset: ETH,
         ledger: Amount::new(50_000),
-        chain: Amount::new(49_300),
-        largest: Vec::new(),
+        chain: Amount::new(50_000 - missing),
+        largest: vec![Shortfall {
+            address: client_address(),
+            utxo: None,
+            amount: Amount::new(700),
+        }],
         block: block(9),
     };
-    let found = DiscrepancyFound { kind: kind.clone(), owner: ANN, ..balance_discrepancy(1, 5) };
+    (ledger, DiscrepancyFound { kind, owner: ANN, ..balance_discrepancy(1, 5) })
+}
+
+/// Otherwise the rest could never be moved, because sweeps and rotations take the whole balance.
+#[test]
+fn a_quorum_writes_off_no_more_than_a_shortfall() {
+    let (mut ledger, found) = robbed(700);
+    let at_client = |units| write_off(client_address(), units, 9);
+    ledger.refused(propose(&ledger, 1, at_client(700)), ErrorCode::FreezeState);
     let (discrepancy, reason) = (found.discrepancy, "stolen".to_owned());
-    ledger.run(Command::FindDiscrepancy(found));
+    ledger.run(Command::FindDiscrepancy(found.clone()));
     let mut resolved = ledger.clone();
     resolved.run(Command::ResolveDiscrepancy(DiscrepancyResolved {
         discrepancy,
@@ -410,16 +413,49 @@ fn a_quorum_writes_off_no_more_than_a_shortfall() {
         reason,
     }));
     for ledger in [&mut resolved, &mut ledger] {
-        ledger.refused(propose(ledger, 1, write_off(701)), ErrorCode::AmountInvalid);
-        ledger.run(propose(ledger, 1, write_off(700)));
+        for (subject, code) in [
+            (at_client(701), ErrorCode::AmountInvalid),
+            (write_off(omnibus_address(), 700, 9), ErrorCode::FreezeState),
+            (write_off(client_address(), 700, 10), ErrorCode::DiscrepancyState),
+        ] {
+            ledger.refused(propose(ledger, 1, subject), code);
+        }
+        ledger.run(propose(ledger, 1, at_client(700)));
         ledger.approve(proposal_id(1), &[ANN, BEN]);
-        ledger.refused(propose(ledger, 2, write_off(700)), ErrorCode::FreezeState);
-        assert!(ledger.state.reconciliation.needs_recording(&kind), "a second theft of that size");
+        ledger.refused(propose(ledger, 2, at_client(700)), ErrorCode::FreezeState);
+        let is_recorded = ledger.state.reconciliation.needs_recording(&found.kind);
+        assert!(is_recorded, "a second theft of that size");
     }
     assert_eq!(total(&ledger, ETH_ACCOUNT), 49_300);
     let sweep = |units| Command::RequestInternalTransfer(requested(transfer(1), ETH, units, 500));
     ledger.refused(sweep(50_000), ErrorCode::InternalTransfer);
     ledger.run(sweep(49_300));
+}
+
+#[test]
+fn a_duplicate_write_off_does_not_wait_for_the_next_loss() {
+    let (mut ledger, found) = robbed(700);
+    ledger.run(Command::FindDiscrepancy(found));
+    for (n, units) in [(1, 400), (2, 400), (3, 300)] {
+        ledger.run(propose(&ledger, n, write_off(client_address(), units, 9)));
+    }
+    let is_short = |ledger: &TestLedger| {
+        ledger.state.reconciliation.is_short_at(WALLET, ETH, &client_address())
+    };
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    assert!(!ledger.state.opened_at.contains_key(&proposal_id(2)) && is_short(&ledger));
+    ledger.approve(proposal_id(3), &[ANN, BEN]);
+    assert_eq!((total(&ledger, ETH_ACCOUNT), is_short(&ledger)), (49_300, false));
+}
+
+/// A discrepancy names only the 20 largest shortfalls.
+#[test]
+fn an_unnamed_address_can_lack_only_the_rest_of_a_shortfall() {
+    let (mut ledger, found) = robbed(900);
+    ledger.run(Command::FindDiscrepancy(found));
+    let too_much = propose(&ledger, 1, write_off(omnibus_address(), 201, 9));
+    let reason = reasons::write_off_out_of_range(ETH.amount(Amount::new(200)));
+    assert_eq!(ledger.execute(too_much).unwrap_err().reason, reason);
 }
 
 #[test]

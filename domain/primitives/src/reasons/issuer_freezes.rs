@@ -23,17 +23,21 @@ crate::define_reasons! {
     address_not_frozen(address: &Address, asset: Asset) =
         "the log has no issuer freeze of {asset} at address {address}";
     nothing_to_write_off(address: &Address, asset: Asset) =
-        "{asset} isn't frozen at {address}, and its wallet has no shortfall",
-        next "Wait until reconciliation reports it";
-    write_off_after_last_event(last: u64) =
-        "on Lightning, a height is the number of one of the gate's events",
-        next "Name at most {last}";
+        "{asset} is neither frozen nor missing at {address}",
+        next "Check the address, or wait until reconciliation reports its shortfall";
+    write_off_height_ahead(last: u64) =
+        "the log knows of no loss after height {last}. On Lightning, a height is the number of one \
+         of the gate's events",
+        next "Check the height. If it is right, wait until observers have scanned that block";
     write_off_out_of_range(max: AssetAmount) =
-        "a write-off must be greater than zero and at most {max}, the frozen or missing amount that no \
-         transfer has reserved";
+        "a write-off must be greater than zero and at most {max}, the frozen or missing amount";
+    write_off_reserved(free: AssetAmount) =
+        "the ledger has only {free} at this address that no transfer has reserved",
+        next "Cancel the address's pending transfers first";
+    write_off_superseded() = "another proposal has written off this loss";
     write_off_unfunded(account: AccountId, amount: AssetAmount) =
         "account {account} doesn't own the address, and doesn't have {amount} available",
-        next "Choose another account, or fund this one";
+        next "Choose an account in this asset that has the amount";
     write_off_blocked_by_holds(account: AccountId) =
         "pending withdrawals of account {account} have reserved the funds to write off",
         next "Cancel them first";

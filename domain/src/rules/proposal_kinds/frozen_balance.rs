@@ -8,15 +8,18 @@
 use super::{prelude::*, unverified_grounds};
 use crate::{
     aggregates::{
-        approvals::proposal::{ReleaseFrozenBalance, WriteOffBalance},
+        approvals::proposal::{ReleaseFrozenBalance, Subject, WriteOffBalance},
         ledger::{
             account,
             wallet::{BalanceWrittenOff, WalletEvent},
         },
     },
-    rules::ledger::{issuer_freezes::TokenBalance, pools},
+    rules::{
+        approvals::proposal::void,
+        ledger::{issuer_freezes::TokenBalance, pools},
+    },
 };
-use strongroom_primitives::{AccountId, Address, Asset, WalletId};
+use strongroom_primitives::{AccountId, Address, Amount, Asset, ProposalId, WalletId};
 
 /// Describes a balance, so that approvers can look it up on chain.
 fn balance_facts(
@@ -65,34 +68,65 @@ impl WriteOffBalance {
         }
         Ok(())
     }
+
+    /// Refuses a height that the chain hasn't reached, which would block the address's balance
+    /// deposits until it has. `found_at` is the height at which reconciliation saw the shortfall.
+    fn check_height(&self, state: &State, found_at: Option<u64>) -> Result<(), Refusal> {
+        let network = state.active_wallet(self.wallet)?.network;
+        let last_read = match state.gate_key(network) {
+            Some(gate) => Some(state.reconciliation.gates.last(gate).height),
+            None => state.reconciliation.scans.cursor(network).map(|cursor| cursor.height),
+        };
+        match found_at.into_iter().chain(last_read).min() {
+            Some(last) if self.height > last => {
+                ErrorCode::DiscrepancyState.refuse(reasons::write_off_height_ahead(last))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Voids the other proposals for more than is `left` of this loss. They would otherwise stay open,
+    /// and could apply to the next one.
+    fn void_duplicates(&self, state: &State, this: ProposalId, left: Amount) -> DecisionResult {
+        let is_duplicate = |id: &&ProposalId| {
+            let subject = state.proposal(**id).votes().map(|votes| &votes.opened.subject);
+            let Some(Subject::WriteOffBalance(other)) = subject else { return false };
+            **id != this
+                && other.amount > left
+                && (other.wallet, other.asset, &other.address)
+                    == (self.wallet, self.asset, &self.address)
+        };
+        let duplicates = state.opened_at.keys().filter(is_duplicate);
+        duplicates.map(|id| void(state, *id, &reasons::write_off_superseded())).collect()
+    }
 }
 
 impl ProposalAction for WriteOffBalance {
     fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
         let Self { wallet, asset, amount, height, account, .. } = *self;
         let balance = TokenBalance::find(state, wallet, &self.address, asset)?;
-        let Some(missing) = balance.frozen.or_else(|| state.reconciliation.missing(wallet, asset))
-        else {
+        let shortfall = state.reconciliation.missing_at(wallet, asset, &self.address);
+        let (shortfall, found_at) = shortfall.filter(|_| balance.frozen.is_none()).unzip();
+        let Some(missing) = balance.frozen.or(shortfall) else {
             return ErrorCode::FreezeState
                 .refuse(reasons::nothing_to_write_off(&self.address, asset));
         };
-        let max = missing.min(balance.recorded.free());
-        if amount.is_zero() || amount > max {
+        if amount.is_zero() || amount > missing {
             return ErrorCode::AmountInvalid
-                .refuse(reasons::write_off_out_of_range(asset.amount(max)));
+                .refuse(reasons::write_off_out_of_range(asset.amount(missing)));
         }
-        // Lightning's heights are the gate's events, and a later one would block balance deposits.
-        let gate = state.network_of(wallet).and_then(|network| state.gate_key(network));
-        let newest = gate.map(|gate| state.reconciliation.gates.last(gate).height);
-        if let Some(newest) = newest.filter(|newest| height > *newest) {
-            return ErrorCode::OwnNode.refuse(reasons::write_off_after_last_event(newest));
+        if amount > balance.recorded.free() {
+            let free = asset.amount(balance.recorded.free());
+            return ErrorCode::AmountInvalid.refuse(reasons::write_off_reserved(free));
         }
+        self.check_height(state, found_at)?;
         self.check_account(state, balance.account)?;
         let lost =
             WalletEvent::from(BalanceWrittenOff { path: balance.path, asset, amount, height });
         let debit = account::Command::WriteOff { account, proposal: approved.id, wallet, amount };
         Ok(Events::one(Stream::Wallet(wallet), lost)
             .and(state.decide_account(account, debit)?)
+            .and(self.void_duplicates(state, approved.id, missing.saturating_sub(amount))?)
             .and(
                 balance.set_frozen(
                     state,

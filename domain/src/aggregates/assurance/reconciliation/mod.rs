@@ -168,7 +168,7 @@ pub struct Reconciliation {
     about: BTreeSet<ReconciledRecord>,
     /// The last explained discrepancy of each record, keyed by [`ReconciledRecord`] as a string. It
     /// isn't recorded again while the gap stays the same.
-    explained: BTreeMap<String, (DiscrepancyId, Gap)>,
+    explained: BTreeMap<String, DiscrepancyKind>,
     /// The ids of closed discrepancies, kept to prevent reuse.
     resolved: BTreeSet<DiscrepancyId>,
     /// The facts that observers have attested.
@@ -241,6 +241,18 @@ impl DiscrepancyKind {
             (None, Some(less)) => Gap::Less(less),
         }
     }
+
+    /// Returns what `address` lacks, if anything, with the height of the compared block. An address
+    /// that isn't named can lack at most what the named ones leave of the total.
+    fn missing_at(&self, address: &Address) -> Option<(Amount, u64)> {
+        let Self::Balance { largest, block, .. } = self else { return None };
+        let total = self.gap().shortfall()?;
+        let missing = match largest.iter().find(|it| it.address == *address) {
+            Some(named) => named.amount.min(total),
+            None => largest.iter().fold(total, |rest, it| rest.saturating_sub(it.amount)),
+        };
+        (!missing.is_zero()).then_some((missing, block.height))
+    }
 }
 
 impl Gap {
@@ -290,7 +302,7 @@ impl Reconciliation {
 
     /// Returns the gap of the record's last resolved discrepancy.
     pub fn explained(&self, about: &ReconciledRecord) -> Gap {
-        self.explained.get(&about.to_string()).map_or(Gap::None, |(_, gap)| *gap)
+        self.explained.get(&about.to_string()).map_or(Gap::None, DiscrepancyKind::gap)
     }
 
     /// Returns whether a wallet has an open shortfall of an asset.
@@ -305,28 +317,54 @@ impl Reconciliation {
         if !self.about.contains(&about) {
             return None;
         }
-        let kinds = self.open.values().map(|open| &open.kind).filter(|kind| kind.about() == about);
-        kinds.filter_map(|kind| kind.gap().shortfall()).max()
+        self.open_about(about).filter_map(|kind| kind.gap().shortfall()).max()
     }
 
-    /// Returns how much of an asset a wallet is known to lack, whether or not a user has explained it.
-    pub(crate) fn missing(&self, wallet: WalletId, asset: Asset) -> Option<Amount> {
-        let explained = self.explained(&ReconciledRecord::Balance(wallet, asset));
-        self.shortfall(wallet, asset).max(explained.shortfall())
+    /// Returns the open discrepancies of a record.
+    fn open_about(&self, about: ReconciledRecord) -> impl Iterator<Item = &DiscrepancyKind> {
+        self.open.values().map(|open| &open.kind).filter(move |kind| kind.about() == about)
     }
 
-    /// Lowers a wallet's shortfalls by what the ledger no longer counts. Otherwise the loss could be
-    /// written off twice, and would hide the next one.
-    pub(crate) fn write_off(&mut self, wallet: WalletId, asset: Asset, amount: Amount) {
+    /// Returns whether an open discrepancy names `address` as lacking some of an asset.
+    pub fn is_short_at(&self, wallet: WalletId, asset: Asset, address: &Address) -> bool {
+        let names = |it: &Shortfall| it.address == *address && !it.amount.is_zero();
+        self.open_about(ReconciledRecord::Balance(wallet, asset)).any(|kind| {
+            matches!(kind, DiscrepancyKind::Balance { largest, .. } if largest.iter().any(names))
+        })
+    }
+
+    /// Returns the most that `address` was found to lack of an asset, whether or not a user has
+    /// explained it, and the height of the block after which it did.
+    pub(crate) fn missing_at(
+        &self,
+        wallet: WalletId,
+        asset: Asset,
+        address: &Address,
+    ) -> Option<(Amount, u64)> {
         let about = ReconciledRecord::Balance(wallet, asset);
-        for open in self.open.values_mut().filter(|open| open.kind.about() == about) {
-            if let DiscrepancyKind::Balance { ledger, chain, .. } = &mut open.kind {
-                *ledger = ledger.saturating_sub(amount).max(*chain);
+        let explained = self.explained.get(&about.to_string());
+        self.open_about(about).chain(explained).filter_map(|kind| kind.missing_at(address)).max()
+    }
+
+    /// Lowers an address's shortfalls by what the ledger no longer counts. Otherwise the loss could
+    /// be written off twice, and would hide the next one.
+    pub(crate) fn write_off(
+        &mut self,
+        wallet: WalletId,
+        asset: Asset,
+        address: &Address,
+        amount: Amount,
+    ) {
+        let about = ReconciledRecord::Balance(wallet, asset);
+        let open = self.open.values_mut().map(|open| &mut open.kind);
+        for kind in open.chain(self.explained.values_mut()).filter(|kind| kind.about() == about) {
+            let Some((missing, _)) = kind.missing_at(address) else { continue };
+            let DiscrepancyKind::Balance { ledger, largest, .. } = kind else { continue };
+            let amount = amount.min(missing);
+            *ledger = ledger.saturating_sub(amount);
+            if let Some(named) = largest.iter_mut().find(|it| it.address == *address) {
+                named.amount = named.amount.saturating_sub(amount);
             }
-        }
-        if let Some((_, gap)) = self.explained.get_mut(&about.to_string()) {
-            let left = gap.shortfall().map(|missing| missing.saturating_sub(amount));
-            *gap = left.filter(|left| !left.is_zero()).map_or(Gap::None, Gap::Less);
         }
     }
 
@@ -393,8 +431,7 @@ impl Aggregate for Reconciliation {
                 let Some(Discrepancy { kind, .. }) = self.close(resolved.discrepancy) else {
                     return corrupt("not open");
                 };
-                let explained = (resolved.discrepancy, kind.gap());
-                self.explained.insert(kind.about().to_string(), explained);
+                self.explained.insert(kind.about().to_string(), kind);
             }
             ReconciliationEvent::Observed(observed) => self.attestations.add(observed, time),
             ReconciliationEvent::ClaimRecorded(recorded) => self.attestations.add_claim(recorded),

@@ -1,7 +1,10 @@
 //! Parses bodies and query strings. Each error names the field and the expected value.
 
-use serde::de::DeserializeOwned;
+use serde::de::{
+    Deserialize, DeserializeOwned, Deserializer, Error as _, MapAccess, SeqAccess, Visitor,
+};
 use serde_path_to_error::Path;
+use std::{collections::BTreeSet, fmt};
 
 use super::ApiError;
 
@@ -11,6 +14,12 @@ pub(crate) fn read_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError
     if bytes.trim_ascii_start().starts_with(b"[") {
         return Err(ApiError::Malformed("the body is an array. Send one JSON object".to_owned()));
     }
+    // A proxy or a backend's own check could read the other value of a repeated field.
+    parse::<UniqueFields>(bytes)?;
+    parse(bytes)
+}
+
+fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
     let mut deserializer = serde_json::Deserializer::from_slice(bytes);
     let value = serde_path_to_error::deserialize(&mut deserializer).map_err(|error| {
         if error.inner().is_data() {
@@ -21,6 +30,50 @@ pub(crate) fn read_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError
     })?;
     deserializer.end().map_err(|error| syntax_error(&error))?;
     Ok(value)
+}
+
+/// Any JSON value in which no object repeats a field. Serde checks that only for plain structs.
+struct UniqueFields;
+
+impl<'de> Deserialize<'de> for UniqueFields {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Self)
+    }
+}
+
+macro_rules! accept_scalars {
+    ($($visit:ident($($value:ty)?)),*) => {
+        $(fn $visit<E>(self $(, _: $value)?) -> Result<Self, E> {
+            Ok(self)
+        })*
+    };
+}
+
+impl<'de> Visitor<'de> for UniqueFields {
+    type Value = Self;
+
+    fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("JSON")
+    }
+
+    accept_scalars! {
+        visit_unit(), visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64), visit_str(&str)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self, A::Error> {
+        while items.next_element::<Self>()?.is_some() {}
+        Ok(self)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Self, A::Error> {
+        let mut names = BTreeSet::new();
+        while let Some((name, Self)) = fields.next_entry::<String, Self>()? {
+            if let Some(name) = names.replace(name) {
+                return Err(A::Error::custom(format_args!("duplicate field `{name}`")));
+            }
+        }
+        Ok(self)
+    }
 }
 
 /// Parses a query string, without its `?`.
@@ -116,6 +169,15 @@ mod tests {
             let error = read_json::<Order>(body.as_bytes()).unwrap_err();
             assert!(!error.to_string().contains("u64"), "{error}");
             assert_eq!(named_field(error).as_deref(), field, "{body}");
+        }
+    }
+
+    #[test]
+    fn a_repeated_field_is_refused_at_any_depth() {
+        let read = |body: &str| read_json::<serde_json::Value>(body.as_bytes());
+        read(r#"{"a":{"a":[null,true,-1,1,0.5,"\n"]}}"#).unwrap();
+        for body in [r#"{"amount":1,"amount":9}"#, r#"{"a":[{"amount":1,"\u0061mount":9}]}"#] {
+            assert!(read(body).unwrap_err().to_string().contains("duplicate field `amount`"));
         }
     }
 

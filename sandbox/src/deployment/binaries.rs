@@ -34,7 +34,7 @@ impl Binaries {
         let directory = exe
             .ancestors()
             .find(|path| path.file_name().is_some_and(|name| name == "debug" || name == "release"));
-        let directory = directory.expect("a program of cargo's").to_owned();
+        let directory = directory.or_else(|| exe.parent()).expect("a file's directory").to_owned();
         if let Some(cargo) = std::env::var_os("CARGO") {
             BUILT.call_once(|| build(Command::new(cargo), &directory));
         }

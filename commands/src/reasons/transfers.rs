@@ -197,6 +197,9 @@ strongroom_domain::define_reasons! {
          and propose to cancel the transfer with its ID";
     awaiting_confirmations(confirmed_height: u64) =
         "the transaction is in a block, and will be confirmed at height {confirmed_height}";
+    awaiting_cancellation_outcome(confirmed_height: u64) =
+        "the payment or its cancellation is in a block, and will be confirmed at height \
+         {confirmed_height}";
     failed_in_finalized_block(cause: Reason, fee: AssetAmount) =
         "{cause}. The recipient got nothing, and the fee was {fee}. The funds have been released",
         next "Request it again, unless that has already been done. This alert closes by itself";

@@ -325,7 +325,12 @@ impl Transfers {
         if let Some(next) = self.failed_in_block(node, attempts, &mut watching.failure).await {
             return next;
         }
-        Next::Wait(self.await_confirmations(watching.confirmed_height))
+        let height = watching.confirmed_height;
+        if attempts.returns == Some(ReturnPurpose::Cancellation) {
+            let reason = reasons::awaiting_cancellation_outcome(height);
+            return Next::Wait(self.wait(self.settings.look_every, reason).block(height));
+        }
+        Next::Wait(self.await_confirmations(height))
     }
 
     fn await_confirmations(&self, confirmed_height: u64) -> StateReason {

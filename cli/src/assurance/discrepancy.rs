@@ -4,13 +4,16 @@
 use anyhow::Result;
 use clap::Subcommand;
 use strongroom_api_types::{
-    DiscrepancyRow, requests::StatedReason, responses::DiscrepancyResolved,
+    DiscrepancyRow,
+    objects::Wallet,
+    requests::StatedReason,
+    responses::{AdmittedAsset, DiscrepancyResolved, ListPage},
 };
-use strongroom_domain::IdOrLabel;
+use strongroom_domain::{IdOrLabel, reconciliation::DiscrepancyKind};
 use strongroom_terminal::CliOutput;
 
 use crate::{
-    display::{optional, short_id, time},
+    display::{amount, joined, optional, short_id, time},
     lookup::with_advice,
     session::{ListLimit, Session, report_list},
 };
@@ -38,13 +41,15 @@ impl DiscrepancyCommand {
             Self::List(limit) => {
                 let rows =
                     session.newest_rows::<DiscrepancyRow>("/discrepancies", &[], limit, stdout)?;
-                let headings = ["ID", "FOUND", "OWNER", "ABOUT", "EXPLANATION"];
+                let headings = ["ID", "FOUND", "OWNER", "ABOUT", "MISSING", "EXPLANATION"];
                 report_list(stdout, &rows, "discrepancies", headings, |row| {
+                    let (about, missing) = describe(session, &row.kind);
                     [
                         short_id(row.discrepancy),
                         time(row.found_at),
                         session.user_name(row.owner),
-                        row.about.clone(),
+                        about,
+                        missing,
                         optional(row.reason.as_ref()),
                     ]
                 })
@@ -61,4 +66,25 @@ impl DiscrepancyCommand {
             }
         }
     }
+}
+
+/// Returns what was compared, and what is missing where.
+fn describe(session: &Session, kind: &DiscrepancyKind) -> (String, String) {
+    let DiscrepancyKind::Balance { wallet, asset, largest, block, .. } = kind else {
+        return (kind.about().to_string(), String::new());
+    };
+    let assets = session.get_for_display::<ListPage<AdmittedAsset>>("/assets");
+    let id = asset.without_item().to_string();
+    let decimals = assets.and_then(|page| Some(page.data.iter().find(|it| it.id == id)?.decimals));
+    let places = largest.iter().map(|missing| {
+        let quantity = decimals.map_or_else(
+            || format!("{} base units", missing.amount),
+            |decimals| amount(Some(&missing.amount.with_decimals(decimals)), *asset),
+        );
+        let utxo = missing.utxo.as_ref();
+        let place = utxo.map_or_else(|| missing.address.to_string(), ToString::to_string);
+        format!("{quantity} at {place}")
+    });
+    let about = format!("{} in {}", asset.symbol(), session.name_of::<Wallet>(*wallet));
+    (about, format!("{}, after block {}", joined(places), block.height))
 }

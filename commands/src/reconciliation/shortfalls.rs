@@ -26,14 +26,13 @@ impl ShortfallHistory {
     }
 
     /// Returns the confirmed shortfalls, except those that a user has explained and that haven't
-    /// grown. An explanation doesn't cover funds that came back and went missing again.
+    /// grown or moved. An explanation doesn't cover funds that came back and went missing again.
     pub(super) fn unexplained(&self, state: &State, result: &ScanResult) -> Vec<DiscrepancyKind> {
         let mut confirmed = self.confirmed(result);
         confirmed.retain(|kind| {
             let about = kind.about();
             let previous = self.totals.as_ref().and_then(|totals| totals.get(&about)).copied();
-            kind.gap().shortfall()
-                > state.reconciliation.explained(&about).shortfall().min(previous)
+            kind.gap().shortfall() > previous || !state.reconciliation.explains(kind)
         });
         confirmed
     }

@@ -73,7 +73,8 @@ fn recorded(state: &State, scans: &[&[(&str, u128)]]) -> Vec<u128> {
         let result = scan(shortfalls);
         let found = history.unexplained(state, &result);
         history.update(&result);
-        found.first().map_or(0, |kind| kind.gap().shortfall().unwrap().units())
+        let found = found.iter().find(|kind| state.reconciliation.needs_recording(kind));
+        found.map_or(0, |kind| kind.gap().shortfall().unwrap().units())
     });
     totals.collect()
 }
@@ -93,7 +94,7 @@ fn a_shortfall_counts_once_two_scans_find_any_at_the_same_address() {
 }
 
 #[test]
-fn a_resolved_shortfall_reopens_only_if_it_grows() {
+fn a_shortfall_is_recorded_again_only_if_it_grows_moves_or_returns() {
     let mut state = State::default();
     let (discrepancy, user) = (DiscrepancyId(Uuid::nil()), UserId::SERVER);
     let kind = scan(&[("a", 50)]).discrepancies(|_| true).remove(0);
@@ -102,10 +103,14 @@ fn a_resolved_shortfall_reopens_only_if_it_grows() {
         DiscrepancyResolved { discrepancy, user, reason: "known".to_owned() }.into(),
     ] {
         state.apply(Stream::Reconciliation, &event.into(), Timestamp::EPOCH).unwrap();
+        assert_eq!(recorded(&state, &[&[("a", 50)], &[("a", 49)], &[("a", 51)]]), [0, 0, 51]);
+        assert_eq!(recorded(&state, &[&[("b", 20)], &[("b", 20)]]), [0, 20]);
     }
-    assert_eq!(recorded(&state, &[&[("a", 50)], &[("a", 49)], &[("a", 51)]]), [0, 0, 51]);
-    // The funds came back, so the explanation doesn't cover a later, smaller theft.
-    assert_eq!(recorded(&state, &[&[("a", 50)], &[], &[("a", 30)], &[("a", 30)]]), [0, 0, 0, 30]);
+    // The funds came back, so the explanation doesn't cover a later theft.
+    for stolen in [30, 50] {
+        let scans: [&[_]; 4] = [&[("a", 50)], &[], &[("a", stolen)], &[("a", stolen)]];
+        assert_eq!(recorded(&state, &scans), [0, 0, 0, stolen]);
+    }
 }
 
 #[test]

@@ -239,8 +239,7 @@ impl BalancesScratch {
             let about = balance.about();
             // A shortfall keeps its alert until a user has explained it.
             let is_open = matches!(about, ReconciledRecord::Balance(wallet, asset) if state.reconciliation.has_shortfall(wallet, asset));
-            let explained = state.reconciliation.explained(&about).shortfall();
-            let is_recorded = !is_open && balance.gap().shortfall() <= explained;
+            let is_recorded = !is_open && state.reconciliation.explains(balance);
             let seen = SeenGap::updated(self.gaps.get(&about).copied(), balance.gap(), is_recorded);
             (about, seen)
         };

@@ -166,8 +166,7 @@ pub struct Reconciliation {
     /// An index of the records that have open discrepancies, so that most comparisons needn't scan
     /// `open`.
     about: BTreeSet<ReconciledRecord>,
-    /// The last explained discrepancy of each record, keyed by [`ReconciledRecord`] as a string. It
-    /// isn't recorded again while the gap stays the same.
+    /// The last explained discrepancy of each record, keyed by [`ReconciledRecord`] as a string.
     explained: BTreeMap<String, DiscrepancyKind>,
     /// The ids of closed discrepancies, kept to prevent reuse.
     resolved: BTreeSet<DiscrepancyId>,
@@ -242,16 +241,24 @@ impl DiscrepancyKind {
         }
     }
 
-    /// Returns what `address` lacks, if anything, with the height of the compared block. An address
-    /// that isn't named can lack at most what the named ones leave of the total.
-    fn missing_at(&self, address: &Address) -> Option<(Amount, u64)> {
-        let Self::Balance { largest, block, .. } = self else { return None };
-        let total = self.gap().shortfall()?;
-        let missing = match largest.iter().find(|it| it.address == *address) {
+    /// Returns whether this shortfall is at least as large as `other`, in total and at each place.
+    /// Otherwise a false alarm, or a harmless loss of one wei, could hide a theft.
+    fn covers(&self, other: &Self) -> bool {
+        let Self::Balance { largest, .. } = other else { return false };
+        let is_covered = |it: &Shortfall| it.amount <= self.missing(&it.address, it.utxo.as_ref());
+        self.gap().shortfall() >= other.gap().shortfall() && largest.iter().all(is_covered)
+    }
+
+    /// Returns what an address or one of its UTXOs lacks. One that isn't named can lack at most what
+    /// the named ones leave of the total.
+    fn missing(&self, address: &Address, utxo: Option<&OutPoint>) -> Amount {
+        let (Self::Balance { largest, .. }, Gap::Less(total)) = (self, self.gap()) else {
+            return Amount::ZERO;
+        };
+        match largest.iter().find(|it| it.address == *address && it.utxo.as_ref() == utxo) {
             Some(named) => named.amount.min(total),
             None => largest.iter().fold(total, |rest, it| rest.saturating_sub(it.amount)),
-        };
-        (!missing.is_zero()).then_some((missing, block.height))
+        }
     }
 }
 
@@ -282,27 +289,27 @@ impl Reconciliation {
         self.open.get(&id)
     }
 
-    /// Returns whether a finding must be recorded, because neither an open discrepancy nor the last
-    /// explanation covers it.
+    /// Returns whether a finding must be recorded, because no open discrepancy covers it.
     ///
-    /// A shortfall is covered only by an open shortfall that is at least as large. Otherwise an
-    /// attacker could open a harmless discrepancy with one wei, and hide a theft behind it.
+    /// Whether an [explanation](Self::explains) still covers a shortfall is for the server to say,
+    /// because the log doesn't know if the funds came back in between.
     pub fn needs_recording(&self, kind: &DiscrepancyKind) -> bool {
         let about = kind.about();
-        let gap = kind.gap();
-        let is_covered = match (&about, gap) {
-            (_, Gap::None) | (ReconciledRecord::Balance(..), Gap::More(_)) => true,
-            (ReconciledRecord::Balance(wallet, asset), Gap::Less(missing)) => {
-                self.shortfall(*wallet, *asset) >= Some(missing)
+        match (&about, kind.gap()) {
+            (_, Gap::None) | (ReconciledRecord::Balance(..), Gap::More(_)) => false,
+            (ReconciledRecord::Balance(..), Gap::Less(_)) => {
+                !self.open_about(about).any(|open| open.covers(kind))
             }
-            (ReconciledRecord::Counter(_), _) => self.about.contains(&about),
-        };
-        !is_covered && self.explained(&about) != gap
+            (ReconciledRecord::Counter(_), gap) => {
+                !self.about.contains(&about)
+                    && self.explained.get(&about.to_string()).map(DiscrepancyKind::gap) != Some(gap)
+            }
+        }
     }
 
-    /// Returns the gap of the record's last resolved discrepancy.
-    pub fn explained(&self, about: &ReconciledRecord) -> Gap {
-        self.explained.get(&about.to_string()).map_or(Gap::None, DiscrepancyKind::gap)
+    /// Returns whether the wallet's last resolved discrepancy covers this shortfall.
+    pub fn explains(&self, kind: &DiscrepancyKind) -> bool {
+        self.explained.get(&kind.about().to_string()).is_some_and(|last| last.covers(kind))
     }
 
     /// Returns whether a wallet has an open shortfall of an asset.
@@ -343,7 +350,11 @@ impl Reconciliation {
     ) -> Option<(Amount, u64)> {
         let about = ReconciledRecord::Balance(wallet, asset);
         let explained = self.explained.get(&about.to_string());
-        self.open_about(about).chain(explained).filter_map(|kind| kind.missing_at(address)).max()
+        let found = self.open_about(about).chain(explained).filter_map(|kind| {
+            let DiscrepancyKind::Balance { block, .. } = kind else { return None };
+            Some((kind.missing(address, None), block.height))
+        });
+        found.max().filter(|(missing, _)| !missing.is_zero())
     }
 
     /// Lowers an address's shortfalls by what the ledger no longer counts. Otherwise the loss could
@@ -358,9 +369,8 @@ impl Reconciliation {
         let about = ReconciledRecord::Balance(wallet, asset);
         let open = self.open.values_mut().map(|open| &mut open.kind);
         for kind in open.chain(self.explained.values_mut()).filter(|kind| kind.about() == about) {
-            let Some((missing, _)) = kind.missing_at(address) else { continue };
+            let amount = amount.min(kind.missing(address, None));
             let DiscrepancyKind::Balance { ledger, largest, .. } = kind else { continue };
-            let amount = amount.min(missing);
             *ledger = ledger.saturating_sub(amount);
             if let Some(named) = largest.iter_mut().find(|it| it.address == *address) {
                 named.amount = named.amount.saturating_sub(amount);

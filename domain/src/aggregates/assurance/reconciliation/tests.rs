@@ -49,12 +49,11 @@ fn only_a_shortfall_is_a_wallets_discrepancy() {
     }
 }
 
+/// The server reports it again only if it has grown, moved or returned.
 #[test]
-fn an_explained_discrepancy_is_recorded_again_only_if_it_changes() {
+fn an_explained_shortfall_can_be_recorded_again() {
     let explained = || given::<Reconciliation>([found(1, 10, 5).into(), resolved(1).into()]);
-    explained().when(Command::Find(found(2, 20, 15))).then_nothing();
-    explained().when(Command::Find(found(2, 20, 14))).then([found(2, 20, 14).into()]);
-    explained().when(Command::Find(found(2, 10, 6))).then([found(2, 10, 6).into()]);
+    explained().when(Command::Find(found(2, 20, 15))).then([found(2, 20, 15).into()]);
     explained().when(Command::Find(found(1, 20, 14))).then_refused(ErrorCode::IdTaken);
 }
 

@@ -26,9 +26,9 @@ crate::define_reasons! {
         "{asset} is neither frozen nor missing at {address}",
         next "Check the address, or wait until reconciliation reports its shortfall";
     write_off_height_ahead(last: u64) =
-        "the log knows of no loss after height {last}. On Lightning, a height is the number of one \
-         of the gate's events",
-        next "Check the height. If it is right, wait until observers have scanned that block";
+        "a write-off can name at most height {last}, up to which the chain has been compared with \
+         the log. On Lightning, a height is the number of one of the gate's events",
+        next "Check the height. If it is right, wait until that block is final";
     write_off_out_of_range(max: AssetAmount) =
         "a write-off must be greater than zero and at most {max}, the frozen or missing amount";
     write_off_reserved(free: AssetAmount) =

@@ -73,11 +73,11 @@ impl WriteOffBalance {
     /// deposits until it has. `found_at` is the height at which reconciliation saw the shortfall.
     fn check_height(&self, state: &State, found_at: Option<u64>) -> Result<(), Refusal> {
         let network = state.active_wallet(self.wallet)?.network;
-        let last_read = match state.gate_key(network) {
-            Some(gate) => Some(state.reconciliation.gates.last(gate).height),
-            None => state.reconciliation.scans.cursor(network).map(|cursor| cursor.height),
-        };
-        match found_at.into_iter().chain(last_read).min() {
+        // Observers scan only final blocks, which can be far behind reconciliation.
+        let scanned = state.reconciliation.scans.cursor(network).map(|cursor| cursor.height);
+        let last_event =
+            state.gate_key(network).map(|it| state.reconciliation.gates.last(it).height);
+        match found_at.or(scanned).into_iter().chain(last_event).min() {
             Some(last) if self.height > last => {
                 ErrorCode::DiscrepancyState.refuse(reasons::write_off_height_ahead(last))
             }

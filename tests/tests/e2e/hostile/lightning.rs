@@ -450,6 +450,9 @@ fn a_completed_payment_ends_unpaid_only_if_its_preimage_is_false() {
     roles.insert(Role::Compliance);
     let officer = UserChange::ChangeRights { user: INITIATOR, roles, groups: [].into() };
     propose_and_approve(&mut cluster.ledger, officer.into());
+    let mut quorums = cluster.ledger.state.governance.in_force().unwrap().quorums.clone();
+    quorums.compliance.clone_from(&quorums.policy);
+    propose_and_approve(&mut cluster.ledger, UserChange::ChangeQuorums(quorums).into());
     let expire = |preimage: u8| {
         let mut ledger = cluster.ledger.clone();
         completed(&mut ledger, transfer, preimage);

@@ -230,9 +230,10 @@ fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     );
     cluster.assert_still_signs();
 
-    let honest = sweep(&wallet);
-    let paid_intent = honest.intent.clone();
-    let transfer = authorized(&mut cluster, &wallet, honest, 1, &paid_intent);
+    let intent = &cluster.ledger.state.transfers[&transfer].request().unwrap().intent;
+    let attempt = wallet.numbered_attempt(2, wallet.payment(intent, 0), FEE);
+    let spends = Spends::AccountNonce(0);
+    cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     cluster.sign(&wallet, transfer);
 }
 

@@ -92,6 +92,9 @@ fn a_refused_withdrawal_waits_with_one_alert_until_the_limit_has_room() {
         let handle = payer.worker.handle();
         payer.confirmed(payer.withdraw(100_000).await).await;
         advance(Duration::from_mins(23 * 60 + 30)).await;
+        // A signer's status that was in flight during the jump holds the log's clock back until the next.
+        let caught_up = clock().plus_seconds(60);
+        until(&"the log's clock", &handle, || payer.bus.now() >= caught_up).await;
         let refused = payer.withdraw(100_000).await;
         // The items are the signer and the transfer.
         until(&"the alert", &handle, || limit_alerts(&handle) == [(Role::SecurityOfficer, 2)])

@@ -242,7 +242,7 @@ impl DiscrepancyKind {
     }
 
     /// Returns whether this shortfall is at least as large as `other`, in total and at each place.
-    /// Otherwise a false alarm, or a harmless loss of one wei, could hide a theft.
+    /// Otherwise a spurious one, or a harmless loss of one wei, could hide a theft.
     fn covers(&self, other: &Self) -> bool {
         let Self::Balance { largest, .. } = other else { return false };
         let is_covered = |it: &Shortfall| it.amount <= self.missing(&it.address, it.utxo.as_ref());

@@ -448,6 +448,33 @@ fn a_duplicate_write_off_does_not_wait_for_the_next_loss() {
     assert_eq!((total(&ledger, ETH_ACCOUNT), is_short(&ledger)), (49_300, false));
 }
 
+#[test]
+fn a_write_off_follows_the_latest_finding_at_its_address() {
+    let (mut ledger, spurious) = robbed(700);
+    let (discrepancy, reason) = (spurious.discrepancy, "a stale node".to_owned());
+    ledger.run(Command::FindDiscrepancy(spurious));
+    ledger.run(Command::ResolveDiscrepancy(DiscrepancyResolved { discrepancy, user: ANN, reason }));
+    let kind = DiscrepancyKind::Balance {
+        wallet: WALLET,
+        asset: ETH,
+        ledger: Amount::new(50_000),
+        chain: Amount::new(49_800),
+        largest: vec![Shortfall {
+            address: client_address(),
+            utxo: None,
+            amount: Amount::new(200),
+        }],
+        block: block(20),
+    };
+    let theft = DiscrepancyFound { kind, owner: ANN, ..balance_discrepancy(2, 5) };
+    ledger.run(Command::FindDiscrepancy(theft));
+    let at_client = |units, height| write_off(client_address(), units, height);
+    ledger.refused(propose(&ledger, 1, at_client(700, 9)), ErrorCode::AmountInvalid);
+    ledger.run(propose(&ledger, 1, at_client(200, 20)));
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    assert_eq!(total(&ledger, ETH_ACCOUNT), 49_800);
+}
+
 /// A discrepancy names only the 20 largest shortfalls.
 #[test]
 fn an_unnamed_address_can_lack_only_the_rest_of_a_shortfall() {

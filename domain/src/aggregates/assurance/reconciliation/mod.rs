@@ -340,7 +340,7 @@ impl Reconciliation {
         })
     }
 
-    /// Returns the most that `address` was found to lack of an asset, whether or not a user has
+    /// Returns what `address` was last found to lack of an asset, whether or not a user has
     /// explained it, and the height of the block after which it did.
     pub(crate) fn missing_at(
         &self,
@@ -354,7 +354,7 @@ impl Reconciliation {
             let DiscrepancyKind::Balance { block, .. } = kind else { return None };
             Some((kind.missing(address, None), block.height))
         });
-        found.max().filter(|(missing, _)| !missing.is_zero())
+        found.filter(|(missing, _)| !missing.is_zero()).max_by_key(|(_, height)| *height)
     }
 
     /// Lowers an address's shortfalls by what the ledger no longer counts. Otherwise the loss could

@@ -34,8 +34,8 @@ pub(crate) struct BalanceIndex {
     /// For each address, the highest block with a finalized outflow.
     #[serde(with = "strongroom_primitives::as_list")]
     outflows: BTreeMap<(WalletId, AddressPath), u64>,
-    /// Deposits that compliance withheld from their clients, and that the server then reported as
-    /// reverted. They may have been paid out already.
+    /// Deposits that compliance withheld from their clients and that a reorg then reverted, each
+    /// with the amount that hasn't been held again.
     #[serde(with = "strongroom_primitives::as_list")]
     reverted_holds: BTreeMap<BalanceKey, BTreeMap<DepositId, Amount>>,
 }
@@ -63,14 +63,33 @@ impl BalanceIndex {
         self.outflows.retain(|(other, _), _| *other != wallet);
     }
 
-    /// Returns the past deductions from the ledger balance that must never return as a surplus.
-    pub(crate) fn unverified_deductions(&self, key: BalanceKey) -> Amount {
-        let holds = self.reverted_holds.get(&key).into_iter().flat_map(BTreeMap::values);
-        holds.copied().fold(Amount::ZERO, Amount::saturating_add)
+    /// Deducts a newly held deposit from the reverted holds whose funds it may be.
+    fn hold_again(&mut self, key: BalanceKey, id: DepositId, seen: &DepositSeen) {
+        let Some(holds) = self.reverted_holds.get_mut(&key) else { return };
+        if holds.remove(&id).is_none() && seen.origin.is_balance() {
+            let mut rest = seen.amount;
+            holds.retain(|_, amount| {
+                (*amount, rest) = (amount.saturating_sub(rest), rest.saturating_sub(*amount));
+                !amount.is_zero()
+            });
+        }
+        if holds.is_empty() {
+            self.reverted_holds.remove(&key);
+        }
     }
 }
 
 impl State {
+    /// Returns what hasn't been held again of each held deposit that a reorg reverted, and whose
+    /// funds may have come back as the balance deposit `seen`. Empty for a payment, which is screened
+    /// by its sender.
+    pub(crate) fn reverted_holds(&self, seen: &DepositSeen) -> impl Iterator<Item = Amount> {
+        let key = self.balance_key(seen.wallet, &seen.address, seen.asset);
+        let key = key.filter(|_| seen.origin.is_balance());
+        let holds = key.and_then(|key| self.balance_index.reverted_holds.get(&key));
+        holds.into_iter().flat_map(BTreeMap::values).copied()
+    }
+
     /// Returns the balance that a payment to `address` increases. `None` on UTXO networks, and if
     /// the address isn't the wallet's. A Lightning node has one balance for all addresses.
     pub fn balance_key(
@@ -148,8 +167,8 @@ impl State {
             }
             E::Credited(_) | E::Held(_) => {
                 index.uncredited.remove(&(key, id));
-                if let Some(holds) = index.reverted_holds.get_mut(&key) {
-                    holds.remove(&id);
+                if matches!(event, E::Held(_)) {
+                    index.hold_again(key, id, seen);
                 }
                 if seen.origin.is_balance() {
                     index.credited.entry(key).or_default().insert(seen.block.height);
@@ -158,8 +177,8 @@ impl State {
             E::Reverted(_) if before.is_some_and(Deposit::is_waiting) => {
                 index.uncredited.remove(&(key, id));
             }
-            // A withheld deposit keeps its entry in `credited`, or the same funds could return
-            // under another deposit ID.
+            // A held deposit keeps its watermark, or the same funds could return as a payment that
+            // needs no review.
             E::Reverted(_) if seen.account == AccountId::held(id) => {
                 index.reverted_holds.entry(key).or_default().insert(id, seen.amount);
             }

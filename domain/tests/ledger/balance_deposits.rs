@@ -12,6 +12,7 @@
 //! `balance_deposit(payment(n, amount), balance)` claims `amount` out of `balance` at block `n`.
 
 use crate::{
+    book_transfers,
     commands::*,
     compliance,
     gas_station::{
@@ -26,16 +27,18 @@ use crate::{
     stuck, tokens,
 };
 use strongroom_domain::{
-    Address, Amount, Branch, Command, DepositId, Digest, ErrorCode, Reason, State, TransferId,
+    AccountId, Address, Amount, Branch, Command, DepositId, Digest, ErrorCode, Intent, Reason,
+    Spends, State, TransferId,
+    approval_message::Vote,
     attestation::AttestedFact,
-    creditable_surplus, decide,
+    check_proposal_funded, creditable_surplus, decide,
     deposit::{DepositSeen, HeldOutcome},
     proposal::{HoldDeposit, Subject, WriteOffBalance},
     reasons,
     reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved, Shortfall},
     screening::{ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     snapshot,
-    transfer::ReturnPurpose,
+    transfer::{AttemptAuthorized, ReturnPurpose},
 };
 
 /// A ledger with observers, 100 000 at the omnibus address and 50 000 at the client's, by block 2.
@@ -215,24 +218,98 @@ fn the_watermark_survives_finalization_snapshots_and_pruning() {
     }
 }
 
-/// The held funds may have been returned to their sender already.
+/// Reports and attests `seen`, and has compliance hold it with proposal `n`. Returns its account.
+fn hold(ledger: &mut TestLedger, n: u128, seen: DepositSeen) -> (DepositId, AccountId) {
+    let deposit = see(ledger, seen);
+    assert_eq!(try_to_credit(ledger, deposit), "pending_screening");
+    ledger.attest(AttestedFact::Deposit(deposit));
+    let (ending, to) = (HeldOutcome::Returned, intent(1, WALLET, 1).destination);
+    let hold = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) };
+    ledger.run(compliance::propose_as_compliance(ledger, n, hold.into()));
+    ledger.approve(proposal_id(n), &[ANN, BEN]);
+    (deposit, AccountId::held(deposit))
+}
+
 #[test]
-fn a_held_deposit_that_is_reverted_is_no_surplus() {
+fn a_reverted_held_deposit_reaches_its_client_only_after_a_review() {
     for held in [payment(5, 700), balance_deposit(payment(5, 700), 50_700)] {
         let mut ledger = observed();
-        let deposit = see(&mut ledger, held.clone());
-        assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
-        ledger.attest(AttestedFact::Deposit(deposit));
-        let (ending, to) = (HeldOutcome::Returned, address("0xSender"));
-        let hold = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) };
-        ledger.run(compliance::propose_as_compliance(&ledger, 0xe7, hold.into()));
-        ledger.approve(proposal_id(0xe7), &[ANN, BEN]);
+        let (deposit, _) = hold(&mut ledger, 0xe7, held.clone());
         revert(&mut ledger, deposit);
-        assert_eq!(at_client(&ledger, 9, 50_700), Ok(0));
         if held.origin.is_balance() {
             assert_covered(&mut ledger, payment(5, 700));
         }
+        let surplus = see(&mut ledger, balance_deposit(payment(9, 700), 50_700));
+        ledger.attest(AttestedFact::Deposit(surplus));
+        assert_eq!(try_to_credit(&mut ledger, surplus), "pending_screening");
+        let about = ScreeningSubject::Deposit(surplus);
+        ledger.run(compliance::propose_screening(&ledger, 0xe8, about, ScreeningCheck::Lists));
+        let message = ledger.approval_message(proposal_id(0xe8), ANN, Vote::Approve);
+        assert!(message.contains("this may be a held deposit of"), "{message}");
+        ledger.approve(proposal_id(0xe8), &[ANN, BEN]);
+        assert_eq!(try_to_credit(&mut ledger, surplus), "credited");
+        assert_eq!(total(&ledger, ETH_ACCOUNT), 50_700);
     }
+}
+
+/// Requests the return of 500 from a held deposit's account, as transfer `n`.
+fn request_return(ledger: &mut TestLedger, n: u8, held: AccountId) {
+    let (account, fee_account) = (Some(held), Some(tokens::GAS));
+    ledger.run(Command::RequestTransfer {
+        intent: Intent { account, fee_account, ..intent(n, WALLET, 500) },
+        proposal: transfer_proposal(n),
+        initiator: INITIATOR,
+        expires_at: ledger.in_an_hour(),
+    });
+}
+
+#[test]
+fn a_reverted_held_deposit_that_is_held_again_can_be_returned_only_once() {
+    for again in [payment(9, 700), balance_deposit(payment(9, 700), 50_700)] {
+        let mut ledger = observed();
+        let (deposit, first) = hold(&mut ledger, 0xe7, balance_deposit(payment(5, 700), 50_700));
+        request_return(&mut ledger, 1, first);
+        revert(&mut ledger, deposit);
+        let (_, second) = hold(&mut ledger, 0xe8, again);
+        request_return(&mut ledger, 2, second);
+        let funded = |ledger: &TestLedger| {
+            let checked = check_proposal_funded(&ledger.state, transfer_proposal(2));
+            checked.map_err(|refusal| refusal.reason)
+        };
+        let overdraft = ETH.amount(Amount::new(500));
+        assert_eq!(funded(&ledger), Err(reasons::held_funds_paid_before_reorg(first, overdraft)));
+        ledger.run(Command::CancelProposal { proposal: transfer_proposal(1), user: INITIATOR });
+        assert_eq!(funded(&ledger), Ok(()));
+    }
+}
+
+#[test]
+fn held_funds_can_repay_only_what_a_reverted_held_deposit_has_paid_out() {
+    let mut ledger = observed();
+    crate::policy::enact(&mut ledger, proposal_id(0x9c), |policy| {
+        policy.book_transfers = crate::genesis::quorum(2, "board");
+    });
+    let (deposit, first) = hold(&mut ledger, 0xe7, payment(5, 700));
+    request_return(&mut ledger, 1, first);
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    let signers = vec![signer(1), signer(3)];
+    let attempt = AttemptAuthorized { key: KEY, signers, ..attempt_of(WALLET, 1) };
+    let spends = Spends::AccountNonce(0);
+    ledger.run(Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends });
+    ledger.run(signed(1, 1));
+    ledger.run_attested(confirm(1, 1, 500, None));
+    revert(&mut ledger, deposit);
+    let (_, second) = hold(&mut ledger, 0xe8, payment(9, 700));
+    for (from, to, units) in
+        [(second, first, 501), (second, ETH_ACCOUNT, 1), (ETH_ACCOUNT, second, 1)]
+    {
+        let other = book_transfers::between("repayment", from, to, units);
+        book_transfers::refused(&mut ledger, &other, ErrorCode::AccountRestricted);
+    }
+    let repayment = book_transfers::between("repayment", second, first, 500);
+    book_transfers::post_book_transfer(&mut ledger, &repayment);
+    assert_eq!([first, second].map(|account| total(&ledger, account)), [0, 200]);
+    assert!(ledger.state.accounts[&first].active().unwrap().overdraft.is_zero());
 }
 
 /// The sweep delivers 49 500 in block 10. Neither of its ends is ever a surplus.

@@ -1,6 +1,6 @@
 //! Refusals about client accounts, their holds and their deposits.
 
-use crate::{Asset, reason::AssetAmount};
+use crate::{AccountId, Asset, reason::AssetAmount};
 
 crate::define_reasons! {
     account_not_found() =
@@ -12,6 +12,11 @@ crate::define_reasons! {
         "the account is overdrawn by {overdraft}, because a reorg or a write-off removed funds that \
          it had already spent or locked",
         next "Repay the overdraft first";
+    held_funds_paid_before_reorg(account: AccountId, overdraft: AssetAmount) =
+        "a reorg reverted another held deposit of this client, and overdrew its account {account} by \
+         {overdraft}, so these funds may have been paid out already",
+        next "Cancel both accounts' open withdrawals, and repay the rest by a book transfer: from \
+              this account if these are the same funds, and otherwise from a house account";
     balance_disputed(disputed: AssetAmount) =
         "{disputed} of the account's balance is locked, because the server has reported that a \
          reorg removed those deposits",

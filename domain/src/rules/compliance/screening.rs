@@ -414,14 +414,15 @@ pub(crate) fn has_sanctioned_sender(state: &State, about: &ScreeningSubject) -> 
 ///
 /// A balance deposit (a surplus found at an address, with no known sender) also needs review if the
 /// policy requires any check for it, because the server could use one to conceal a payment that the
-/// check refuses.
+/// check refuses. The same goes if it may be a held deposit that a reorg reverted.
 ///
 /// # Errors
 ///
 /// Refuses if the log has no policy, or not the deposit's wallet.
 pub fn needs_sender_review(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
     let has_rules = state.policy()?.compliance.is_some()
-        || (seen.origin.is_balance() && !deposit_checks(state, seen)?.is_empty());
+        || (seen.origin.is_balance() && !deposit_checks(state, seen)?.is_empty())
+        || state.reverted_holds(seen).next().is_some();
     Ok(is_from_listed(state, seen)?.unwrap_or(has_rules))
 }
 

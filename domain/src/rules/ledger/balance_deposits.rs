@@ -53,9 +53,7 @@ pub fn creditable_surplus(
     if has_allowance(state, key, first) {
         return ErrorCode::DepositState.refuse(reasons::balance_has_allowance());
     }
-    let mut counted = state
-        .recorded_balance(key, last)
-        .saturating_add(state.balance_index.unverified_deductions(key));
+    let mut counted = state.recorded_balance(key, last);
     for (_, waiting, _) in state.gate_deposits(state.active_wallet(key.wallet)?.network) {
         counted = counted.saturating_add(waiting.amount);
     }

@@ -15,7 +15,7 @@ use crate::{
         approvals::proposal::Subject,
         assurance::attestation::ChainClaim,
         ledger::{
-            account::{self, Account, AccountEvent, LedgerAccount},
+            account::{self, Account, AccountEvent, ActiveAccount, LedgerAccount},
             deposit::Deposit,
         },
         transfers::transfer::{self, Attempts, ReturnPurpose, TransferRequest},
@@ -89,8 +89,29 @@ pub(in crate::rules) fn record_unfunded(state: &State, id: TransferId) -> Decisi
 }
 
 fn check_account(state: &State, id: AccountId) -> Result<(), Refusal> {
-    state.active_account(id)?.check_not_overdrawn()?;
+    let account = state.active_account(id)?;
+    account.check_not_overdrawn()?;
+    // The same funds can come back from a reorg as another deposit, and be held again.
+    if account.only_to.is_some()
+        && let Some((other, overdraft)) = held_overdraft(state, account)
+    {
+        let reason = reasons::held_funds_paid_before_reorg(other, account.asset.amount(overdraft));
+        return ErrorCode::AccountOverdraft.refuse(reason);
+    }
     check_undisputed(state, id, Amount::ZERO)
+}
+
+/// Returns an overdrawn account of a held deposit that has the client and asset of `account`, with
+/// its overdraft.
+pub(in crate::rules) fn held_overdraft(
+    state: &State,
+    account: &ActiveAccount,
+) -> Option<(AccountId, Amount)> {
+    state.overdrawn_accounts.iter().find_map(|id| {
+        let held = state.active_account(*id).ok().filter(|other| other.only_to.is_some())?;
+        ((held.client, held.asset) == (account.client, account.asset))
+            .then_some((*id, held.overdraft))
+    })
 }
 
 /// Checks that the account could cover its holds and `debit` without its disputed deposits.

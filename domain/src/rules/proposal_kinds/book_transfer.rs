@@ -8,7 +8,7 @@ use super::prelude::*;
 use crate::{
     aggregates::{
         approvals::proposal::BookTransfer,
-        ledger::account::{ActiveAccount, Cause, Command},
+        ledger::account::{Cause, Command},
         policy::BookDebit,
     },
     rules::{
@@ -86,25 +86,45 @@ impl BookTransfer {
                 ));
             }
         }
+        self.check_held_accounts(state)?;
         pools::check_book_transfer(state, self.from.keys().chain(self.to.keys()).copied())
+    }
+
+    /// Refuses the accounts of held deposits, except to repay what one of them paid out before a
+    /// reorg reverted its deposit. The client's other held funds may do that too.
+    fn check_held_accounts(&self, state: &State) -> Result<(), Refusal> {
+        let repaid_client = |(id, amount): (&AccountId, &Amount)| {
+            let account = state.active_account(*id).ok()?;
+            (account.only_to.is_some() && account.holds.is_empty() && *amount <= account.overdraft)
+                .then_some(account.client)
+        };
+        for id in self.from.keys().chain(self.to.keys()) {
+            let account = state.active_account(*id)?;
+            let Some(only_to) = &account.only_to else { continue };
+            let repays = |leg| repaid_client(leg) == Some(account.client);
+            if !self.to.get_key_value(id).map_or_else(|| self.to.iter().all(repays), repays) {
+                let refused = ErrorCode::AccountRestricted;
+                return refused
+                    .refuse(reasons::book_transfer_funds_held(only_to))
+                    .map_err(for_account(*id));
+            }
+        }
+        Ok(())
     }
 }
 
-/// Refuses a zero amount, and a restricted account, whose funds compliance withholds from its
-/// client.
-fn check_leg(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
+fn check_not_zero(amount: Amount) -> Result<(), Refusal> {
     if amount.is_zero() {
         return ErrorCode::AmountInvalid.refuse(reasons::book_transfer_amount_zero());
     }
-    let Some(only_to) = &account.only_to else { return Ok(()) };
-    ErrorCode::AccountRestricted.refuse(reasons::book_transfer_funds_held(only_to))
+    Ok(())
 }
 
 /// Decides the debit of one account.
 ///
-/// Funds that are locked, frozen, held or needed to cover our Lightning node can't be debited,
+/// Funds that are locked, frozen or needed to cover our Lightning node can't be debited,
 /// because the credited account could withdraw them. For the same reason, the client must be
-/// allowed to withdraw.
+/// allowed to withdraw, unless these are held funds, which can only repay an overdraft.
 fn debit_account(
     state: &State,
     account: AccountId,
@@ -113,9 +133,11 @@ fn debit_account(
     now: Timestamp,
 ) -> DecisionResult {
     let active_account = state.active_account(account)?;
-    check_leg(active_account, amount)?;
-    state.freezes.check_client(active_account.client)?;
-    clients::check_request(state, active_account.client, now)?;
+    check_not_zero(amount)?;
+    if active_account.only_to.is_none() {
+        state.freezes.check_client(active_account.client)?;
+        clients::check_request(state, active_account.client, now)?;
+    }
     let events = state.decide_account(account, Command::BookFrom { account, cause, amount })?;
     overdrafts::check_undisputed(state, account, amount)?;
     cancellation::check_book_transfer(state, account, amount)?;
@@ -124,7 +146,7 @@ fn debit_account(
 }
 
 /// Decides the credit of one account. Its client must be active, so that funds can't be parked with
-/// a client whom compliance has not admitted.
+/// a client whom compliance has not admitted. A held deposit's account only has its overdraft repaid.
 fn credit_account(
     state: &State,
     account: AccountId,
@@ -132,8 +154,10 @@ fn credit_account(
     cause: Cause,
 ) -> DecisionResult {
     let active_account = state.active_account(account)?;
-    check_leg(active_account, amount)?;
-    clients::check_active(state, active_account.client)?;
+    check_not_zero(amount)?;
+    if active_account.only_to.is_none() {
+        clients::check_active(state, active_account.client)?;
+    }
     state.decide_account(account, Command::BookTo { account, cause, amount })
 }
 
@@ -299,6 +323,7 @@ fn account_lines(
         Message::default()
             .field(title, amount)
             .field("  Account:", names.id(LabelTarget::Account(*id)))
+            .fields("  HELD FOR:", account.and_then(|it| it.only_to.as_ref()))
             .field("  Client:", account.map(|it| names.id(LabelTarget::Client(it.client))))
     };
     side.iter().map(lines).collect()

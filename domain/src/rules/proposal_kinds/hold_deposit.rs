@@ -17,7 +17,7 @@ use crate::{
     rules::{
         check_deposit_observed,
         compliance::screening,
-        ledger::{deposits, pools},
+        ledger::{deposits, overdrafts, pools},
     },
 };
 use strongroom_primitives::{AccountId, DepositId, ProposalId};
@@ -105,6 +105,30 @@ impl ProposalAction for HoldDeposit {
     }
 }
 
+/// Warns that the deposit may be the funds of a held deposit that a reorg reverted.
+fn reverted_hold_warnings(state: &State, id: DepositId, seen: &DepositSeen) -> Message {
+    let reverted = state.reverted_holds(seen).map(|amount| {
+        let amount = quantity(state, amount, seen.asset);
+        phrase!("this may be a held deposit of {} that a reorg reverted", amount)
+    });
+    let account = state.active_account(seen.account).ok();
+    let paid = account.and_then(|account| overdrafts::held_overdraft(state, account));
+    let paid = paid.map(|(_, overdraft)| {
+        let overdraft = quantity(state, overdraft, seen.asset);
+        phrase!(
+            "{} of a reverted held deposit is paid out or locked; this may replace it",
+            overdraft
+        )
+    });
+    let was_held =
+        state.deposit(id).is_waiting() && state.accounts.contains_key(&AccountId::held(id));
+    let again = "it was held before a reorg reverted it, and may have been paid out then";
+    Message::default()
+        .fields("WARNING:", was_held.then_some(again))
+        .fields("WARNING:", reverted)
+        .fields("WARNING:", paid)
+}
+
 /// Decides several commands for one account, each against the state that the previous ones produce.
 fn decide_sequence(
     state: &State,
@@ -168,6 +192,7 @@ pub(super) fn deposit_facts(state: &State, names: LabelResolver<'_>, id: Deposit
         .fields("Client:", client.map(|client| names.name(client)))
         .fields("WARNING:", earlier_credit.map(|_| "it was credited before a reorg reverted it"))
         .fields("WARNING:", overdrawn)
+        .and(reverted_hold_warnings(state, id, seen))
         .field("At address:", &seen.address)
         .fields("Its balance:", balance)
         .field("Network:", network)

@@ -79,6 +79,10 @@ impl Extension for Breadth {
         next: NextParseQuery<'_>,
     ) -> ServerResult<ExecutableDocument> {
         let document = next.run(context, query, variables).await?;
+        if let Some(field) = super::repeated_fields::find(query) {
+            let reason = format!("an object has the field `{field}` twice: remove one");
+            return Err(ServerError::new(reason, None));
+        }
         for (_, operation) in document.operations.iter() {
             let fragments = &document.fragments;
             let mut count = Count {

@@ -5,6 +5,7 @@ mod breadth;
 mod field_errors;
 mod openapi;
 mod operation;
+mod repeated_fields;
 mod schema;
 mod subscription;
 

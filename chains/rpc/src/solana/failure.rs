@@ -1,18 +1,11 @@
 //! Finds out why one of our Solana transactions failed, and what that cost.
 
-use super::{
-    ANY_VERSION, At, SolanaNode,
-    receipt::{MAX_MENTIONS, Mention},
-};
+use super::{ANY_VERSION, At, SolanaNode, receipt::Wanted};
 use crate::{ExecutionFailure, LosingOutcome, NodeError, transport::shorten};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
-use strongroom_chains::solana::{blockhash, receipt, signed_message, with_blank_signatures};
-use strongroom_domain::{Amount, Bytes, Digest, Reason, Txid, reasons};
+use strongroom_chains::solana::{blockhash, receipt, with_blank_signatures};
+use strongroom_domain::{Amount, Bytes, Reason, Txid, reasons};
 
 #[derive(Deserialize)]
 struct Response {
@@ -42,24 +35,6 @@ impl Meta {
     }
 }
 
-/// A finalized transaction that failed.
-#[derive(Clone, Copy)]
-struct Failed {
-    /// The hash of its message. `None` if it can't be one of ours.
-    message: Option<Digest>,
-    fee: Amount,
-}
-
-/// The failed transactions that mention a receipt. Anyone can add some, so each is fetched once.
-#[derive(Default)]
-pub(super) struct FailedMentions(Mutex<BTreeMap<Txid, Failed>>);
-
-impl FailedMentions {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Txid, Failed>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl SolanaNode {
     /// Returns what an attempt cost that didn't take effect: its fee if it failed in a finalized
     /// block, and nothing if it expired unmined. Implements
@@ -73,14 +48,9 @@ impl SolanaNode {
         let Some(account) = receipt(&raw) else { return Ok(LosingOutcome::Excluded) };
         // Expiry is read first, so that the history has every block that could include the attempt.
         let expired_at = self.final_expiry(&raw).await?;
-        let message = Some(Digest::sha256(unsigned.as_slice()));
-        for Mention { signature, err, slot } in self.mentions(&account, expired_at).await? {
-            if !err.is_null() {
-                let failed = self.failed_transaction(signature).await?;
-                if failed.message == message {
-                    return Ok(LosingOutcome::Charged { height: slot, fee: failed.fee });
-                }
-            }
+        let wanted = Wanted::Failure(unsigned.clone());
+        if let Some(failed) = self.search_receipt(&account, &wanted, expired_at).await? {
+            return Ok(LosingOutcome::Charged { height: failed.slot, fee: failed.fee });
         }
         Ok(if expired_at.is_some() { LosingOutcome::Excluded } else { LosingOutcome::Pending })
     }
@@ -97,22 +67,6 @@ impl SolanaNode {
         }
         let At { context, value: is_valid } = validity("finalized").await?;
         Ok((!is_valid).then_some(context.slot))
-    }
-
-    async fn failed_transaction(&self, id: Txid) -> Result<Failed, NodeError> {
-        let cached = self.failed_mentions.lock().get(&id).copied();
-        if let Some(failed) = cached {
-            return Ok(failed);
-        }
-        let (raw, meta) = self.finalized_transaction(&id).await?;
-        let message = signed_message(&raw).map(Digest::sha256);
-        let failed = Failed { message, fee: Amount::new(meta.fee.into()) };
-        let mut cache = self.failed_mentions.lock();
-        if cache.len() > MAX_MENTIONS {
-            cache.clear();
-        }
-        cache.insert(id, failed);
-        Ok(failed)
     }
 
     /// See [`ChainNode::failure`](crate::ChainNode::failure).

@@ -64,8 +64,7 @@ pub struct SolanaNode {
     blockhashes: Mutex<VecDeque<(BlockHash, u64)>>,
     /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
-    ruled_out: receipt::RuledOut,
-    failed_mentions: failure::FailedMentions,
+    receipt_searches: receipt::ReceiptSearches,
 }
 
 /// A response value, and the slot at which it was evaluated.
@@ -129,8 +128,7 @@ impl SolanaNode {
             network,
             blockhashes: Mutex::default(),
             progress: ScanProgress::default(),
-            ruled_out: receipt::RuledOut::default(),
-            failed_mentions: failure::FailedMentions::default(),
+            receipt_searches: receipt::ReceiptSearches::default(),
         })
     }
 
@@ -316,7 +314,8 @@ impl ChainNode for SolanaNode {
 
     async fn spender(&self, used: &ConflictKey, _since: u64) -> Result<Option<Bytes>, NodeError> {
         let ConflictKey::Receipt(receipt) = used else { return Ok(None) };
-        self.receipt_creator(receipt).await
+        let creator = self.search_receipt(receipt, &receipt::Wanted::Creator, None).await?;
+        Ok(creator.map(|creator| creator.raw))
     }
 
     async fn failure(&self, id: &Txid) -> Result<Option<ExecutionFailure>, NodeError> {

@@ -127,28 +127,50 @@ async fn searches_read_each_block_once_despite_errors_new_blocks_and_reorgs() {
     assert_eq!(blocks_read(), 2);
 }
 
+/// Returns the page of a history of `length` mentions that `options` select. Each mention's
+/// signature is its number. Only every 400th succeeded.
+fn solana_history(length: u64, options: &Value) -> Value {
+    let bound = |name: &str| options[name].as_str().map(|id| id.parse::<u64>().unwrap());
+    let numbers = bound("until").map_or(0, |until| until + 1)..bound("before").unwrap_or(length);
+    let mention = |n: u64| {
+        let err = (!n.is_multiple_of(400)).then_some("failed");
+        json!({ "signature": n.to_string(), "slot": n, "err": err })
+    };
+    numbers.rev().take(1_000).map(mention).collect()
+}
+
 #[tokio::test]
-async fn a_solana_receipts_history_is_paged_and_its_transactions_are_fetched_once() {
-    let fetched = Arc::new(Mutex::new(Vec::<Value>::new()));
+async fn a_solana_receipts_history_has_no_length_limit_and_its_search_resumes() {
+    const LENGTH: u64 = 52_000;
+    let fetched = Arc::new(Mutex::new(Vec::<u64>::new()));
     let recorded = Arc::clone(&fetched);
     let respond = move |method: &str, params: &Value| match method {
         "getGenesisHash" => json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d"),
-        "getSignaturesForAddress" if params[1]["before"] == "spam" => {
-            json!([{ "signature": "oldest", "slot": 1, "err": null }])
-        }
-        "getSignaturesForAddress" => {
-            Value::Array(vec![json!({ "signature": "spam", "slot": 2, "err": "failed" }); 1_000])
-        }
+        "getSignaturesForAddress" => solana_history(LENGTH, &params[1]),
         _ => {
-            recorded.lock().unwrap().push(params[0].clone());
+            let mut recorded = recorded.lock().unwrap();
+            recorded.push(params[0].as_str().unwrap().parse().unwrap());
             let meta = json!({ "err": null, "fee": 1, "preBalances": [], "postBalances": [] });
-            json!({ "transaction": ["", "base64"], "meta": meta })
+            let executed = json!({ "transaction": ["", "base64"], "meta": meta });
+            if recorded.len() == 70 { Value::Null } else { executed }
         }
     };
     let node = start(Network::SOLANA, respond).await;
     let receipt = ConflictKey::Receipt("receipt".parse().unwrap());
-    for _ in 0..2 {
-        assert_eq!(node.spender(&receipt, 0).await, Ok(None));
-    }
-    assert_eq!(*fetched.lock().unwrap(), [json!("oldest")]);
+    assert!(node.spender(&receipt, 0).await.is_err(), "the node lacks the 70th");
+    assert_eq!(node.spender(&receipt, 0).await, Ok(None));
+    let mut expected: Vec<_> = (0..LENGTH).step_by(400).collect();
+    expected.insert(69, expected[69]);
+    assert_eq!(*fetched.lock().unwrap(), expected);
+}
+
+#[tokio::test]
+async fn a_solana_node_that_ignores_the_bounds_of_a_history_is_an_error() {
+    let respond = |method: &str, _: &Value| match method {
+        "getGenesisHash" => json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d"),
+        _ => solana_history(2_000, &Value::Null),
+    };
+    let node = start(Network::SOLANA, respond).await;
+    let receipt = ConflictKey::Receipt("receipt".parse().unwrap());
+    assert!(node.spender(&receipt, 0).await.is_err());
 }

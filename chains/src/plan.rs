@@ -128,6 +128,12 @@ pub trait Planner: ChainFamily {
         None
     }
 
+    /// Returns the unsigned form of a signed transaction, on networks where a transaction names its
+    /// transfer. One that the log has lost can then be booked.
+    fn named_attempt(&self, _raw: &Bytes) -> Option<Bytes> {
+        None
+    }
+
     /// Returns how much of the native asset a sweep or rotation transfer leaves at its address.
     fn sweep_remainder(&self) -> Amount {
         Amount::ZERO

@@ -10,7 +10,7 @@
 //! pays the fee of a SOL payment, and the omnibus address that of a token payment.
 
 use super::{
-    Key, MIN_BALANCE, Solana, address, token,
+    Key, MIN_BALANCE, Solana, address, signed_message, token,
     transaction::{MAX_RECEIPT_RENT, Mint, SolanaPayment, Transaction, cost},
 };
 use crate::{
@@ -19,8 +19,8 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    AddressPath, Amount, BlockHash, Intent, Network, Spends, Tokens, TransferId, key::ActiveKey,
-    reasons, transfer::TransferRequest,
+    AddressPath, Amount, BlockHash, Bytes, Intent, Network, Spends, Tokens, TransferId,
+    key::ActiveKey, reasons, transfer::TransferRequest,
 };
 
 /// The current blockhash and prices, as reported by a node.
@@ -101,6 +101,11 @@ impl Planner for Solana {
         } else {
             pay(draft, intent, keys.from, &fee_params)
         }
+    }
+
+    /// The receipt names the transfer.
+    fn named_attempt(&self, raw: &Bytes) -> Option<Bytes> {
+        signed_message(raw.as_slice()).map(|message| Bytes(message.to_vec()))
     }
 
     /// A sweep's amount is fixed. If it emptied the address, anyone could block it by sending one

@@ -399,15 +399,24 @@ impl Transfers {
         {
             return Ok(next);
         }
-        let command = if let Some(returns) = returns {
+        self.execute(self.authorization(id, attempts, returns, attempt)?).await
+    }
+
+    /// Returns the command that authorizes a transfer's next attempt.
+    pub(super) fn authorization(
+        &self,
+        id: TransferId,
+        attempts: &Attempts,
+        returns: Option<ReturnPurpose>,
+        attempt: AttemptAuthorized,
+    ) -> Result<Command, StepError> {
+        if let Some(returns) = returns {
             let returned = ReturnAuthorized { returns, attempt };
-            Command::AuthorizeReturn { transfer: id, returned }
-        } else {
-            let wallet = attempts.request.intent.wallet;
-            let spends = self.bus.read(|state| active_wallet(state, wallet)?.funds.spends(id))?;
-            Command::AuthorizeAttempt { transfer: id, attempt, spends }
-        };
-        self.execute(command).await
+            return Ok(Command::AuthorizeReturn { transfer: id, returned });
+        }
+        let wallet = attempts.request.intent.wallet;
+        let spends = self.bus.read(|state| active_wallet(state, wallet)?.funds.spends(id))?;
+        Ok(Command::AuthorizeAttempt { transfer: id, attempt, spends })
     }
 
     /// Returns whether the transfer's approval has expired, by the server's clock. An internal

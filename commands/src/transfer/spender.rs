@@ -11,15 +11,16 @@ use crate::{
     worker::{Next, StepError},
 };
 use std::collections::BTreeMap;
-use strongroom_chains::{Sender, SignedTx, TransferContext, check, family};
+use strongroom_chains::{Sender, SignedTx, TransferContext, check, family, planner};
 use strongroom_domain::{
     Command, Reason, State, Timestamp, TransferId,
-    transfer::{Abstention, AttemptAuthorized, AttemptFound, Attempts},
+    transfer::{Abstention, AttemptAuthorized, AttemptFound, Attempts, ReturnPurpose},
 };
 use strongroom_rpc::{AttemptQuery, FoundTransaction};
 
 impl Transfers {
-    /// Returns the command that records an attempt's unlogged signatures, if the node has any.
+    /// Returns the command that records an attempt's unlogged signatures, if the node has any. If the
+    /// log lacks the attempt itself, returns the command that authorizes it again.
     pub(super) async fn find_unlogged(
         &self,
         id: TransferId,
@@ -35,6 +36,12 @@ impl Transfers {
             let Some(found) = node.find_attempt(&query).await? else { continue };
             let Some((attempt, signed)) = self.identify(attempts, &query, &candidates, &found)?
             else {
+                if let Some((attempt, returns)) =
+                    self.bus.read(|state| lost_attempt(state, id, &found))
+                {
+                    tracing::warn!(transfer = %id, "found an attempt that the log has lost");
+                    return self.authorization(id, attempts, returns, attempt).map(Some);
+                }
                 // Without a txid in the query, it is simply a foreign transaction.
                 if let Some(candidate) = candidates.first().filter(|_| query.id.is_some()) {
                     let reason = reasons::external_broadcast_invalid(candidate.attempt);
@@ -94,6 +101,25 @@ impl Transfers {
             Some((*attempt, signed.ok().or_else(bare)?))
         }))
     }
+}
+
+/// Returns `found` as the transfer's next attempt, with its purpose, if the wallet's key has signed it
+/// for this transfer. That happened in entries that a rollback has since abandoned.
+fn lost_attempt(
+    state: &State,
+    id: TransferId,
+    found: &FoundTransaction,
+) -> Option<(AttemptAuthorized, Option<ReturnPurpose>)> {
+    let FoundTransaction::Raw(raw) = found else { return None };
+    let context = TransferContext::from_state(state, id).ok()?;
+    let (sender, current) = (context.wallet.sender(), &context.attempts.current);
+    let unsigned = planner(sender.network).ok()?.named_attempt(raw)?;
+    family(sender.network).ok()?.check_signed(sender, &unsigned, raw).ok()?;
+    let attempt = current.attempt.checked_add(1)?;
+    let lost = AttemptAuthorized { attempt, unsigned, ..current.clone() };
+    let decoded = context.decode(&lost).ok()?;
+    let returns = decoded.payments.is_empty().then_some(ReturnPurpose::Cancellation);
+    Some((AttemptAuthorized { fee: decoded.cost, ..lost }, returns))
 }
 
 /// Groups the attempts whose txid the log may lack by the query that finds them. Skips those that

@@ -407,3 +407,35 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     strongroom.staff.await_signer(&strongroom.signers[3].id);
     strongroom.audit_and_stop();
 }
+
+/// The transaction is signed again with a newer blockhash, but finds its receipt on chain.
+#[test]
+#[ignore = "slow"]
+fn a_solana_withdrawal_that_was_paid_in_abandoned_entries_is_booked() {
+    const SOLANA: Network = Network::SOLANA_DEVNET;
+    let mut strongroom = Deployment::temporary(Networks::with_solana());
+    let payment = strongroom.prepare_withdrawal(SOLANA, 1);
+    let (transfer, proposal) = strongroom.staff.request_withdrawal(&payment);
+    with_backup(&strongroom, "backup");
+    strongroom.staff.approve(&proposal);
+    let paid = strongroom.settle(SOLANA, &transfer);
+    let left = strongroom.staff.available(&payment.custody.account);
+    strongroom.server.stop();
+    restore(&strongroom);
+    let certificate = roll_back_log(&strongroom);
+    for signer in 0..strongroom.signers.len() {
+        strongroom.signers[signer].stop();
+        must(&mut roll_back(&strongroom, signer, &certificate));
+        strongroom.signers[signer].start();
+    }
+    strongroom.server.start();
+    lift_freeze(&strongroom);
+    strongroom.staff.approve(&proposal);
+    strongroom.staff.await_reason(&transfer, "awaiting_losing_attempts");
+    strongroom.networks.mine(SOLANA, 200);
+    let booked = strongroom.settle(SOLANA, &transfer);
+    assert_eq!(booked.transaction.txid, paid.transaction.txid);
+    assert_eq!(strongroom.networks.solana().balance(&payment.destination), payment.amount);
+    assert_eq!(strongroom.staff.available(&payment.custody.account), left);
+    strongroom.audit_and_stop();
+}

@@ -17,7 +17,8 @@
 use crate::{
     ChainFamily, ConflictSet, DecodedTx, Payment, SignedTx, SigningPayload, TransactionError,
     WalletContext, burn::check_destination, check_ownership, family, key_address,
-    multisig::verify_logged_partial, plan::all_attempts, reserves::check_reserve,
+    multisig::verify_logged_partial, plan::all_attempts, proof_of_possession,
+    reserves::check_reserve,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -540,7 +541,7 @@ fn check_reserving(
 /// A wallet address must derive from the wallet's key, or a payment to an attacker could be
 /// credited as a client's deposit. A signed transaction must match its attempt. This also checks
 /// the commands that end a transfer or authorize an attempt, clients' proofs of address ownership,
-/// and wallet signatures in a proof of reserves.
+/// proofs of possession, and wallet signatures in a proof of reserves.
 pub(crate) fn check_content(
     state: &State,
     command: &Command,
@@ -738,6 +739,9 @@ fn check_event(
     }
     if let Event::Screening(ScreeningEvent::ScreeningResult(result)) = event {
         return check_ownership(result);
+    }
+    if let (Stream::Key(id), Event::Key(event)) = (stream, event) {
+        return proof_of_possession::check_logged(state, id, event);
     }
     if let Event::Reserves(ReservesEvent::Proven(proven)) = event {
         return check_reserve(state, proven);

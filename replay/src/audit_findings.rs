@@ -17,9 +17,8 @@ const MAX_PER_KIND: usize = 100;
 pub enum FindingKind {
     /// An unsigned transaction or partial signature is invalid. Signers refuse to use it.
     InvalidAttempt,
-    /// A key's proof of possession or backup is invalid, so its funds may be unspendable or
-    /// unrecoverable.
-    BadKeyProof,
+    /// A key share's backup is invalid, so the key's funds may be unrecoverable.
+    BadKeyBackup,
     /// The independent ledger disagrees with the log's balances.
     Unbalanced,
     /// A key signed twice with the same nonce.
@@ -29,13 +28,13 @@ pub enum FindingKind {
 impl FindingKind {
     /// Every kind.
     pub const ALL: [Self; 4] =
-        [Self::InvalidAttempt, Self::BadKeyProof, Self::Unbalanced, Self::NonceReused];
+        [Self::InvalidAttempt, Self::BadKeyBackup, Self::Unbalanced, Self::NonceReused];
 
     /// Returns the fault that an audit ends with, or `None` if no funds are at risk.
     pub const fn fault(self) -> Option<Fault> {
         match self {
             Self::InvalidAttempt => None,
-            Self::BadKeyProof => Some(Fault::BadKeyProof),
+            Self::BadKeyBackup => Some(Fault::BadKeyBackup),
             Self::Unbalanced => Some(Fault::Unbalanced),
             Self::NonceReused => Some(Fault::NonceReused),
         }

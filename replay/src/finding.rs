@@ -89,8 +89,8 @@ faults! {
     Diverged = 32, "diverged", "the logs diverge (diff)";
     /// A signer's remote attestation couldn't be verified.
     BadEnclave = 33, "bad_enclave", "a remote attestation can't be verified (enclaves)";
-    /// A key's proof of possession or backup commitment is invalid.
-    BadKeyProof = 34, "bad_key_proof", "a key's proof of possession or backup is invalid";
+    /// A backup's commitment doesn't match its key share.
+    BadKeyBackup = 34, "bad_key_backup", "a key share's backup is invalid";
     /// A valid proof of reserves shows that wallets held less than clients were owed.
     Shortfall = 35, "shortfall", "the proven reserves are less than clients are owed (reserves)";
 }

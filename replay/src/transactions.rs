@@ -1,23 +1,19 @@
 //! An auditor's additional checks of keys and transactions, beyond what makes a log entry valid
 //! (`chains::accept`).
 //!
-//! A valid log can contain an invalid proof of possession, key share backup or unsigned
-//! transaction. Signers keep following such a log and only refuse to act on the item, but an
-//! auditor still needs to know about it. An *attempt* is one of the transactions built for a
-//! transfer.
+//! A valid log can contain an invalid key share backup or unsigned transaction. Signers keep
+//! following such a log and only refuse to act on the item, but an auditor still needs to know about
+//! it. An *attempt* is one of the transactions built for a transfer.
 
 use crate::audit_findings::{AuditFindings, FindingKind};
 use strongroom_chains::{
-    MultisigKey, TransferContext,
+    TransferContext,
     backup::{CommitmentError, check_commitment},
-    bitcoin::multisig::CosignerSetError,
     family,
-    proof_of_possession::{ProofOfPossessionError, check_proven},
 };
 use strongroom_domain::{
     Bytes, Event, KeyId, Network, RecordedEvent, State, Stream, Timestamp, TransferId,
-    approval_message,
-    key::{BackedUp, CosignerProven, KeyEvent},
+    key::{BackedUp, KeyEvent},
     reason::ReasonRenderer,
     transfer::{AttemptFound, AttemptSigned, Attempts, TransferEvent},
 };
@@ -29,12 +25,8 @@ enum EventError {
 
     #[error("a backup of a share: {0}")]
     Backup(#[from] CommitmentError),
-    #[error("the key's proof of possession: {0}")]
-    Proof(#[from] ProofOfPossessionError),
     #[error("the transaction of attempt {attempt}: {reason}")]
     Attempt { attempt: u32, reason: String },
-    #[error("the cosigners of the key: {0}")]
-    CosignerSet(#[from] CosignerSetError),
 }
 
 /// Checks an event. `after` is the state immediately after it.
@@ -44,12 +36,6 @@ pub(crate) fn check(
     findings: &mut AuditFindings,
 ) {
     let checked = match (recorded_event.stream, recorded_event.event) {
-        (Stream::Key(id), Event::Key(KeyEvent::Proven(proven))) => {
-            check_proven(after, id, proven).map_err(EventError::from)
-        }
-        (Stream::Key(id), Event::Key(KeyEvent::CosignerProven(proven))) => {
-            check_cosigner_proof(after, id, proven)
-        }
         (Stream::Key(id), Event::Key(KeyEvent::BackedUp(backed_up))) => {
             check_backup(after, id, backed_up)
         }
@@ -62,7 +48,7 @@ pub(crate) fn check(
         _ => Ok(()),
     };
     let is_key = matches!(recorded_event.stream, Stream::Key(_));
-    let kind = if is_key { FindingKind::BadKeyProof } else { FindingKind::InvalidAttempt };
+    let kind = if is_key { FindingKind::BadKeyBackup } else { FindingKind::InvalidAttempt };
     findings.record(kind, recorded_event.head.position.get(), checked);
 }
 
@@ -94,26 +80,6 @@ pub(crate) fn signatures(
         return None;
     };
     Some(EventSignatures { key: attempts.current.key, network, signatures })
-}
-
-fn check_cosigner_proof(
-    state: &State,
-    id: KeyId,
-    proven: &CosignerProven,
-) -> Result<(), EventError> {
-    let active =
-        state.keys.get(&id).and_then(|key| key.active().ok()).ok_or(EventError::Unknown)?;
-    let log = state.governance.in_force().map_err(|_| EventError::Unknown)?.log;
-    let text =
-        approval_message::proof_of_possession(log, id, proven.epoch, active.proof_identity());
-    let multisig = MultisigKey::from_key(active)?;
-    // Cosigners are numbered from 1 in the log, but from 0 in the descriptor.
-    let key_index = usize::from(proven.cosigner).checked_sub(1).ok_or(EventError::Unknown)?;
-    let checked =
-        multisig.possession(&text).and_then(|it| it.check_one(key_index, &proven.signature));
-    checked
-        .map(drop)
-        .map_err(|_| ProofOfPossessionError::Signature { place: proven.cosigner.into() }.into())
 }
 
 fn check_backup(state: &State, id: KeyId, backup: &BackedUp) -> Result<(), EventError> {

@@ -11,9 +11,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use strongroom_chains::proof_of_possession::{ProofOfPossessionError, check_proven};
 use strongroom_domain::{
-    Event, KeyId, RecordedEvent, State, Stream, TransferId,
+    Event, KeyId, RecordedEvent, Stream, TransferId,
     freeze::{FreezeEvent, HaltRecorded, Lifted},
     key::KeyEvent,
     reserves::ReservesEvent,
@@ -34,7 +33,7 @@ pub struct RequiredPositions {
     proofs: BTreeMap<KeyId, u64>,
     /// Per key: the latest entry that started or ended a share change, or retried its DKG.
     shares: BTreeMap<KeyId, u64>,
-    /// Per key: its latest proof of possession, if that is valid.
+    /// Per key: its latest proof of possession.
     proven: BTreeMap<KeyId, u64>,
     /// The latest entry in which a proof of reserves fixes the client liabilities or the blocks.
     reserves: u64,
@@ -53,17 +52,14 @@ struct Ceremony {
 }
 
 impl RequiredPositions {
-    /// Updates the positions for one event of a verified entry. `state` already includes the event.
-    pub fn record(&mut self, recorded: RecordedEvent<'_>, state: &State) {
+    /// Updates the positions for one event of a verified entry.
+    pub fn record(&mut self, recorded: RecordedEvent<'_>) {
         let position = recorded.head.position.get();
         if let (Stream::Transfer(id), Event::Transfer(event)) = (recorded.stream, recorded.event) {
             self.record_transfer(id, event, position);
         }
         if let (Stream::Key(id), Event::Key(event)) = (recorded.stream, recorded.event) {
             self.record_key(id, event, position);
-            if let KeyEvent::Proven(proven) = event {
-                self.record_proof_of_possession(id, check_proven(state, id, proven), position);
-            }
         }
         if let Event::Reserves(ReservesEvent::Committed(_) | ReservesEvent::Counted(_)) =
             recorded.event
@@ -77,24 +73,6 @@ impl RequiredPositions {
             && freeze.is_halt()
         {
             self.halts = position;
-        }
-    }
-
-    fn record_proof_of_possession(
-        &mut self,
-        id: KeyId,
-        verified: Result<(), ProofOfPossessionError>,
-        position: u64,
-    ) {
-        match verified {
-            Ok(()) => {
-                self.proven.insert(id, position);
-            }
-            Err(error) => {
-                // Any earlier proof was made with different shares, so it no longer counts.
-                self.proven.remove(&id);
-                tracing::error!(key = %id, position, %error, "the log contains an invalid proof of possession");
-            }
         }
     }
 
@@ -183,8 +161,10 @@ impl RequiredPositions {
             | KeyEvent::Retired(_)
             | KeyEvent::WalletAbandoned(_)
             | KeyEvent::RecoveryDrilled(_)
-            | KeyEvent::CosignerProven(_)
-            | KeyEvent::Proven(_) => {}
+            | KeyEvent::CosignerProven(_) => {}
+            KeyEvent::Proven(_) => {
+                self.proven.insert(id, position);
+            }
             KeyEvent::Activated(_)
             | KeyEvent::CeremonyFailed(_)
             | KeyEvent::Quarantined(_)
@@ -231,7 +211,7 @@ impl RequiredPositions {
         self.shares.get(&id).copied()
     }
 
-    /// Returns the position of the key's latest proof of possession, if that is valid.
+    /// Returns the position of the key's latest proof of possession.
     pub(crate) fn last_proof_of_possession(&self, id: KeyId) -> Option<u64> {
         self.proven.get(&id).copied()
     }

@@ -202,7 +202,6 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
             "cli/src/keys/cosigners.rs",
             "commands/src/proof/cosigners.rs",
             "commands/src/transfer/cosigners.rs",
-            "replay/src/transactions.rs",
             "signer/src/console/",
             "signer/src/cosigner.rs",
             "signer/src/offline/",

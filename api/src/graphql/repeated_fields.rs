@@ -44,8 +44,8 @@ fn after_string(text: &str) -> Option<&str> {
         if let Some(after) = rest.strip_prefix(end) {
             return Some(after);
         }
-        let escaped = escapes.iter().find_map(|escape| rest.strip_prefix(escape));
-        rest = escaped.or_else(|| rest.strip_prefix(|_: char| true))?;
+        let skipped = escapes.iter().find_map(|escape| rest.strip_prefix(escape));
+        rest = skipped.or_else(|| rest.strip_prefix(|_: char| true))?;
     }
 }
 

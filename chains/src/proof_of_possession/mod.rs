@@ -15,8 +15,9 @@ use crate::{
 };
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
-    Bytes, KeyId, State, approval_message,
-    key::{ActiveKey, KeyScheme, Protocol, Proven},
+    Bytes, ErrorCode, KeyId, Refusal, State, approval_message,
+    key::{ActiveKey, CosignerProven, KeyEvent, KeyScheme, Protocol, Proven},
+    reasons,
 };
 
 mod cosigner;
@@ -34,9 +35,6 @@ const PROOF_BRANCH: u32 = 2;
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProofOfPossessionError {
-    /// The event log doesn't contain the key.
-    #[error("the log has no such key")]
-    NoKey,
     /// The number of signatures is wrong. A multisig key needs one per cosigner, and other keys
     /// need one.
     #[error("the proof has {actual} signatures; expected {expected}")]
@@ -79,23 +77,44 @@ pub fn payload(protocol: Protocol, epoch: u32, message: &str) -> SigningPayload 
     SigningPayload { path, message: digest(message).to_vec() }
 }
 
-/// Verifies the proof of possession in a `key.proven` event. `state` is the state after that event.
-pub fn check_proven(
-    state: &State,
-    id: KeyId,
-    proven: &Proven,
-) -> Result<(), ProofOfPossessionError> {
-    let active = state.keys.get(&id).and_then(|key| key.existing().ok());
-    let (Some(active), Ok(governance)) = (active, state.governance.in_force()) else {
-        return Err(ProofOfPossessionError::NoKey);
+/// Verifies the signatures in a key's event, if it records a proof of possession or a part of one.
+///
+/// Otherwise a compromised server could let funds reach a key that can't sign. A false proof could
+/// never be replaced either, because each epoch has only one.
+pub(crate) fn check_logged(state: &State, id: KeyId, event: &KeyEvent) -> Result<(), Refusal> {
+    let statement = |epoch| -> Result<_, Refusal> {
+        let (log, active) = (state.governance.in_force()?.log, state.key(id).existing()?);
+        Ok((active, approval_message::proof_of_possession(log, id, epoch, active.proof_identity())))
     };
-    let text = approval_message::proof_of_possession(
-        governance.log,
-        id,
-        proven.epoch,
-        active.proof_identity(),
-    );
-    verify_proof(active, proven.epoch, &text, &proven.signatures)
+    let verified = if let KeyEvent::Proven(Proven { epoch, signatures }) = event {
+        let (active, text) = statement(*epoch)?;
+        verify_proof(active, *epoch, &text, signatures)
+    } else if let KeyEvent::CosignerProven(proven) = event {
+        let (active, text) = statement(proven.epoch)?;
+        verify_part(active, &text, proven)
+    } else {
+        Ok(())
+    };
+    verified.map_err(|error| {
+        Refusal::new(
+            ErrorCode::KeyUnproven,
+            reasons::possession_proof_invalid().with_diagnostic(error),
+        )
+    })
+}
+
+fn verify_part(
+    active: &ActiveKey,
+    message: &str,
+    proven: &CosignerProven,
+) -> Result<(), ProofOfPossessionError> {
+    let (protocol, place) = (active.plan.protocol, usize::from(proven.cosigner));
+    let multisig =
+        MultisigKey::from_key(active).map_err(|_| ProofOfPossessionError::Key { protocol })?;
+    let payload = multisig.possession(message).map_err(|_| ProofOfPossessionError::Descriptor)?;
+    // Cosigners are numbered from 1 in the log, but from 0 in the descriptor.
+    let checked = payload.check_one(place.saturating_sub(1), &proven.signature);
+    checked.map(drop).map_err(|_| ProofOfPossessionError::Signature { place })
 }
 
 /// Verifies that `active` can sign with the shares of `epoch`. A multisig key needs a signature

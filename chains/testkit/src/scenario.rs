@@ -13,7 +13,7 @@ use strongroom_domain::{
     account::{Cause, JournalEntry, LedgerAccount, Posted, Purpose},
     approval_message,
     governance::{Enrollment, GovernanceConfig, Role},
-    key::Proven,
+    key::{BackedUp, Proven},
     policy::Policy,
     wallet::Tier,
 };
@@ -26,7 +26,7 @@ use strongroom_domain_testkit::{
         user,
     },
     names::{
-        ANN, BEN, CAT, CLIENT, HOUSE_CLIENT, HOUSE_LTC, INITIATOR, LOG, key_of, label, public,
+        ANN, BEN, CAT, CLIENT, HOUSE_CLIENT, HOUSE_LTC, INITIATOR, LOG, key_of, label, public, sign,
     },
 };
 use uuid::Uuid;
@@ -54,6 +54,24 @@ pub fn unfunded_with(keys: &[WalletKeys; 2]) -> TestLedger {
 pub fn unfunded_with_forged_proof() -> TestLedger {
     let [ltc, eth] = real_keys();
     unfunded_with(&[ltc, WalletKeys { prove: |_| Bytes(vec![7; 64]), ..eth }])
+}
+
+/// Like [`unfunded`], with a backup of a share of [`LTC`]'s key that commits to something else.
+pub fn unfunded_with_false_backup() -> TestLedger {
+    let (mut ledger, key) = (unfunded(), LTC.key());
+    let mut backed_up = BackedUp {
+        signer: signer(1),
+        epoch: 1,
+        taken_at: ledger.now,
+        threshold: 2,
+        officers: vec![ANN, BEN],
+        commitment: vec![Bytes(vec![2; 33]); 2],
+        signature: Bytes::default(),
+    };
+    let text = approval_message::backup(LOG, key, &backed_up);
+    backed_up.signature = sign(&key_of(backed_up.signer.0), &text);
+    ledger.run(Command::BackUpKey { key, backed_up });
+    ledger
 }
 
 /// A log in which both wallets are funded, withdrawal 1 is confirmed, and withdrawal 2 has one of

@@ -11,7 +11,10 @@ use strongroom_chains::{
     frost::{GroupKey, KeyPath},
     proof_of_possession::payload,
 };
-use strongroom_domain::{Address, Bytes, Intent, Network, key::Protocol};
+use strongroom_domain::{
+    Address, Bytes, Command, Intent, KeyId, LogId, Network, approval_message,
+    key::{Protocol, Proven},
+};
 
 /// The seed of the Ethereum wallet's key.
 pub const ETH_SEED: u8 = 7;
@@ -100,6 +103,25 @@ pub fn ltc_keys() -> WalletKeys {
             Bytes(sign_as_wallet(LTC, &payload).to_vec())
         },
     }
+}
+
+/// Returns the proof of possession of a new key whose private key is `secret`: a FROST key on
+/// secp256k1, or a single ECDSA key.
+pub fn prove_possession(
+    log: LogId,
+    key: KeyId,
+    protocol: Protocol,
+    secret: &SigningKey,
+) -> Command {
+    let public_key = Bytes(compressed_key(secret).to_vec());
+    let text = approval_message::proof_of_possession(log, key, 1, &public_key);
+    let payload = payload(protocol, 1, &text);
+    let signature = if protocol == Protocol::FrostSecp256k1Tr {
+        sign_taproot(secret, &payload).to_vec()
+    } else {
+        sign_low_s(secret, &payload.hash().unwrap()).to_bytes().to_vec()
+    };
+    Command::ProveKey { key, proven: Proven { epoch: 1, signatures: vec![Bytes(signature)] } }
 }
 
 /// Signs as the wallet's signers would: ECDSA for [`ETH`], and BIP 340 with the Taproot-tweaked

@@ -1,7 +1,9 @@
 //! [`BusExt`]: the steps that tests take on a command bus. Amounts are in base units.
 
-use crate::{TestWallet, generator, participants, simulated_signers, withdrawal_policy};
+use crate::{TestWallet, participants, simulated_signers, withdrawal_policy};
+use k256::ecdsa::SigningKey;
 use strongroom_chains::{WalletContext, key_address};
+use strongroom_chains_testkit::signing::{compressed_key, generator_key, prove_possession};
 use strongroom_commands::{Bus, CommandError, Outcome, Request};
 use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Branch, Bytes, ClientId, Command, DepositId,
@@ -136,15 +138,15 @@ pub trait BusExt {
         key
     }
 
-    /// Creates an active key of the [`simulated_signers`], with a [`builders::placeholder_proof`].
-    async fn create_key(&self, protocol: Protocol, public_key: [u8; 33]) -> KeyId {
+    /// Creates an active key of the [`simulated_signers`], whose private key is `secret`.
+    async fn create_key(&self, protocol: Protocol, secret: &SigningKey) -> KeyId {
         let key = self.approve_key(protocol, participants(protocol)).await;
         let log = self.log_id();
         for signer in participants(protocol) {
-            let public_key = Bytes(public_key.to_vec());
+            let public_key = Bytes(compressed_key(secret).to_vec());
             self.run(builders::confirm_key(log, key, signer, public_key, Bytes::default())).await;
         }
-        self.run(builders::placeholder_proof(key)).await;
+        self.run(prove_possession(log, key, protocol, secret)).await;
         key
     }
 
@@ -166,19 +168,19 @@ pub trait BusExt {
     }
 
     /// Creates a key of the network's signature scheme, and a hot wallet on it.
-    async fn create_hot_wallet(&self, network: Network, public_key: [u8; 33]) -> TestWallet {
+    async fn create_hot_wallet(&self, network: Network, secret: &SigningKey) -> TestWallet {
         let protocol = match network.signs() {
             SignatureKind::Taproot => Protocol::FrostSecp256k1Tr,
             SignatureKind::Ecdsa => Protocol::Pkcs11Secp256k1,
             SignatureKind::Ed25519 => panic!("simulated keys are on secp256k1"),
         };
-        let key = self.create_key(protocol, public_key).await;
+        let key = self.create_key(protocol, secret).await;
         self.create_wallet(network, key, Tier::Hot).await
     }
 
-    /// Creates a hot wallet whose public key is the [`generator`], and calls [`Self::fund`].
+    /// Creates a hot wallet with the [`generator_key`], and calls [`Self::fund`].
     async fn funded_wallet(&self, network: Network, amounts: &[u128]) -> TestWallet {
-        let wallet = self.create_hot_wallet(network, generator()).await;
+        let wallet = self.create_hot_wallet(network, &generator_key()).await;
         self.fund(&wallet, amounts).await;
         wallet
     }

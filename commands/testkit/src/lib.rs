@@ -16,5 +16,5 @@ mod wallet;
 
 pub use bus::BusExt;
 pub use genesis::{empty_bus, initialized_bus, withdrawal_policy};
-pub use signers::{generator, participants, server_key, simulated_signers, unreachable_signers};
+pub use signers::{participants, server_key, simulated_signers, unreachable_signers};
 pub use wallet::{TestWallet, payee};

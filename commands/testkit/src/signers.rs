@@ -20,12 +20,6 @@ use strongroom_domain_testkit::{genesis::simulated_signer, names::signer};
 use strongroom_eventlog::{LogVerifier, TreeHead};
 use strongroom_transport::TlsKey;
 
-/// Returns the generator of secp256k1: the compressed public key whose private key is 1.
-pub fn generator() -> [u8; 33] {
-    let key = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
-    hex::decode(key).unwrap().try_into().unwrap()
-}
-
 /// Returns the enrollments of signers 1 and 2.
 pub fn simulated_signers() -> Vec<Enrollment> {
     (1..=2).map(simulated_signer).collect()

@@ -523,7 +523,8 @@ impl State {
         self.wallets.iter().filter_map(|(id, wallet)| Some((*id, wallet.active().ok()?)))
     }
 
-    pub(crate) fn key(&self, id: KeyId) -> &Key {
+    /// Returns a key, or [`Key::Unknown`] if the log lacks it.
+    pub fn key(&self, id: KeyId) -> &Key {
         self.keys.get(&id).unwrap_or(&Key::Unknown)
     }
 

@@ -213,10 +213,15 @@ async fn assert_invalid_attempt(ledger: &TestLedger, says: &str) {
 }
 
 #[tokio::test]
-async fn a_forged_proof_of_possession_is_reported_with_the_whole_log_verified() {
-    let ledger = scenario::unfunded_with_forged_proof();
+async fn a_forged_proof_of_possession_is_a_violation() {
+    assert_violation(&scenario::unfunded_with_forged_proof(), "proof of possession").await;
+}
+
+#[tokio::test]
+async fn a_false_backup_is_reported_with_the_whole_log_verified() {
+    let ledger = scenario::unfunded_with_false_backup();
     let (exit_code, output) = verify(&ledger).await;
-    assert_eq!(exit_code, code(Fault::BadKeyProof), "{output}");
+    assert_eq!(exit_code, code(Fault::BadKeyBackup), "{output}");
     assert!(output.contains(&ledger.state.head.to_string()), "{output}");
 }
 

@@ -634,7 +634,7 @@ async fn an_audit_fails_if_wallets_hold_less_than_is_owed() {
 
 #[tokio::test]
 async fn an_audit_of_sufficient_reserves_fails_if_the_log_has_a_finding() {
-    let mut ledger = scenario::unfunded_with_forged_proof();
+    let mut ledger = scenario::unfunded_with_false_backup();
     for (ids, n) in [(LTC, 1), (ETH, 2)] {
         ledger.receive(ids, n, MONEY);
     }
@@ -642,7 +642,7 @@ async fn an_audit_of_sufficient_reserves_fails_if_the_log_has_a_finding() {
     seal(&mut ledger, None);
     let dir = LogDir::new(&ledger).await;
     let (exit_code, output) = run(&["reserves", "--epoch", "1", dir.log.to_str().unwrap()]);
-    assert_eq!(exit_code, code(Fault::BadKeyProof), "{output}");
+    assert_eq!(exit_code, code(Fault::BadKeyBackup), "{output}");
     assert!(!output.contains("OK ") && !output.contains("shortfall"), "{output}");
 }
 

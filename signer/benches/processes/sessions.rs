@@ -3,14 +3,19 @@
 //! private messages into the next round.
 
 use strongroom_chains::threshold::{PublicKey, combine, signing_rounds};
-use strongroom_chains::{SignedTx, TransferContext, check};
-use strongroom_domain::key::KeyChange;
+use strongroom_chains::{SignedTx, SigningPayload, TransferContext, check, proof_of_possession};
+use strongroom_domain::key::{KeyChange, Proven};
 use strongroom_domain::protocol::{
     PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse,
 };
 use strongroom_domain::transfer::AttemptSigned;
-use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, TransferId, planned_change};
-use strongroom_domain_testkit::names::{INITIATOR, clock};
+use strongroom_domain::{
+    Bytes, Command, KeyId, ProposalId, SignerId, TransferId, approval_message, planned_change,
+};
+use strongroom_domain_testkit::{
+    builders::log_id,
+    names::{INITIATOR, clock},
+};
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
@@ -137,10 +142,35 @@ impl Cluster {
     pub(crate) fn sign(&mut self, wallet: &TestWallet, transfer: TransferId) -> AttemptSigned {
         let context = TransferContext::from_state(&self.ledger.state, transfer).unwrap();
         let payloads = check(&context, clock()).unwrap().sign;
-        let active = self.ledger.state.keys[&wallet.key].existing().unwrap().clone();
         let work = SessionPurpose::Attempt { transfer, attempt: 1 };
+        let signatures = self.run_session(wallet.key, &wallet.signers, work, &payloads);
+        let context = TransferContext::from_state(&self.ledger.state, transfer).unwrap();
+        let SignedTx { raw, id } = context.assemble(&signatures).unwrap();
+        AttemptSigned { attempt: 1, raw, transaction: id }
+    }
+
+    /// Has the key's current shares sign their proof of possession, and records it.
+    pub(crate) fn prove_possession(&mut self, key: KeyId, signers: &[SignerId]) {
+        self.update_signers();
+        let active = self.ledger.state.keys[&key].existing().unwrap();
+        let (log, epoch) = (log_id(&self.ledger.state), active.epoch);
+        let text = approval_message::proof_of_possession(log, key, epoch, &active.public_key);
+        let payload = proof_of_possession::payload(active.plan.protocol, epoch, &text);
+        let signed =
+            self.run_session(key, signers, SessionPurpose::Proof { key, epoch }, &[payload]);
+        let signatures = vec![Bytes(signed.concat())];
+        self.ledger.run(Command::ProveKey { key, proven: Proven { epoch, signatures } });
+    }
+
+    fn run_session(
+        &mut self,
+        key: KeyId,
+        signers: &[SignerId],
+        work: SessionPurpose,
+        payloads: &[SigningPayload],
+    ) -> Vec<[u8; 64]> {
+        let active = self.ledger.state.keys[&key].existing().unwrap().clone();
         let session = Bytes(Uuid::new_v4().as_bytes().to_vec());
-        let signers = wallet.signers.clone();
         let signer_indexes: Vec<usize> =
             signers.iter().map(|signer| self.signer_index(*signer)).collect();
         let mut previous_broadcasts = Vec::<SignerBroadcast>::new();
@@ -173,10 +203,7 @@ impl Cluster {
             broadcasts.push(round_broadcasts.iter().map(numbered).collect());
             (previous_broadcasts, previous_private_messages) = (round_broadcasts, next);
         }
-        let signatures = combine(PublicKey::from(&active), &payloads, &broadcasts).unwrap();
-        let context = TransferContext::from_state(&self.ledger.state, transfer).unwrap();
-        let SignedTx { raw, id } = context.assemble(&signatures).unwrap();
-        AttemptSigned { attempt: 1, raw, transaction: id }
+        combine(PublicKey::from(&active), payloads, &broadcasts).unwrap()
     }
 }
 

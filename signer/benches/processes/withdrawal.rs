@@ -5,7 +5,7 @@ use strongroom_chains::{WalletContext, family};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::transfer::{AttemptSigned, Confirmed, Stopped};
 use strongroom_domain::{Amount, Command, FundsModel, KeyId, Network, TransferId};
-use strongroom_domain_testkit::{builders::placeholder_proof, names::OLA};
+use strongroom_domain_testkit::names::OLA;
 use strongroom_signer_testkit::{
     TestWallet,
     wallet::{FEE, GAS_PRICE, TransferRequest},
@@ -28,7 +28,7 @@ impl Cluster {
         };
         let signers = self.ids[..usize::from(threshold)].to_vec();
         // A key may not hold funds until it has a proof of possession.
-        self.ledger.run(placeholder_proof(key));
+        self.prove_possession(key, &signers);
         TestWallet::create(&mut self.ledger, key, network, signers)
     }
 

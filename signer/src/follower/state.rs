@@ -44,7 +44,7 @@ impl ReplayedState {
     ) -> Result<(), Violation> {
         let Self { verified, required_positions, arrivals, roots } = self;
         let on_event = |state: &State, event: RecordedEvent<'_>| {
-            required_positions.record(event, state);
+            required_positions.record(event);
             arrivals.track(event, state, this_signer, arrived_at);
         };
         match checks {

@@ -141,14 +141,6 @@ impl Signer {
                 .map_err(|refusal| refusal.for_member(member.intent.transfer))?;
         }
         require_not_restoring(authorized.key(), self.id)?;
-        // Otherwise funds could move to a wallet whose key is lost. Such a transfer must still end.
-        let attempts = authorized.attempts();
-        if let Some((receiving, _)) = authorized.receiver()
-            && !(cancels || attempts.winds_down(attempts.returns))
-            && follower.required_positions().last_proof_of_possession(receiving.key).is_none()
-        {
-            return refuse(ErrorCode::KeyUnproven, reasons::signer_receiver_key_unproven());
-        }
         Ok(check(&authorized, self.id, now)?)
     }
 

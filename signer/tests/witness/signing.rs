@@ -14,6 +14,7 @@ use strongroom_chains::{
     ethereum::{self, Chain},
     planner,
 };
+use strongroom_chains_testkit::signing::prove_possession;
 use strongroom_domain::{
     AddressPath, Amount, Bytes, Command, ErrorCode, Network, Spends, Timestamp, TransferId,
     approval_message::{backup, ceremony_round, confirmation},
@@ -25,7 +26,7 @@ use strongroom_domain::{
     transfer::{AttemptSigned, ReturnAuthorized, ReturnPurpose},
 };
 use strongroom_domain_testkit::{
-    builders::{confirm_key, log_id, placeholder_proof, publish_round, spends},
+    builders::{confirm_key, log_id, publish_round, spends},
     genesis::{rule, simulated_signer},
     institution::{policy_with_delays, quoted},
     ledger::active_policy,
@@ -113,7 +114,7 @@ impl Setup {
         let signature = identity.sign_text(&confirmation(log, key, 1, me, &public_key, &empty()));
         let confirmed = Confirmed { signer: me, public_key, public_package: empty(), signature };
         ledger.run(Command::ConfirmKey { key, confirmed });
-        ledger.run(placeholder_proof(key));
+        ledger.run(prove_possession(log, key, protocol, &wallet_key()));
         let wallet = TestWallet::create(ledger, key, network, signers);
         Self { home, wallet }
     }

@@ -11,7 +11,7 @@ use strongroom_domain::{
         Enrollment, GovernanceConfig, OutsideWitness, Role, ServiceAccount, SignerConnectivity,
         WitnessAlgorithm,
     },
-    key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven, Waiver},
+    key::{ActiveKey, CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven, Waiver},
     policy::{
         BookVelocity, LimitPer, Policy, PolicyRule, PriceSource, RuleEffect, Scope, Velocity,
         VelocityLimit,
@@ -67,13 +67,25 @@ pub(crate) fn outside_witness_key() -> WitnessKey {
     WitnessKey::ed25519(KeyName::new(OUTSIDE_WITNESS).unwrap(), &[7; 32]).unwrap()
 }
 
-/// Returns the key expression of one of the multisig wallet's keys.
-fn key_expression(seed: u8) -> String {
-    let key = strongroom_signer::cosigner::Cosigner::from_seed(Secret::new(vec![seed; 64]));
-    key.expression(MULTISIG_ACCOUNT).unwrap().to_string()
+fn multisig_key(seed: u8) -> strongroom_signer::cosigner::Cosigner {
+    strongroom_signer::cosigner::Cosigner::from_seed(Secret::new(vec![seed; 64]))
 }
 
-/// Signs the proof of possession of the cold key on Ethereum, without which signers don't refill it.
+/// Returns the key expression of one of the multisig wallet's keys.
+fn key_expression(seed: u8) -> String {
+    multisig_key(seed).expression(MULTISIG_ACCOUNT).unwrap().to_string()
+}
+
+/// Signs the proof of possession of the cold key on Bitcoin, in the order of its descriptor.
+fn prove_multisig_key(key: &ActiveKey, text: &str) -> Vec<Bytes> {
+    let descriptor = CosignerSet::from_key(key).unwrap().descriptor;
+    let unsigned = proof_of_possession::cosigner_transaction(&descriptor, text).unwrap();
+    let mut partials = MULTISIG_SEEDS.map(|seed| multisig_key(seed).sign(&unsigned).unwrap());
+    partials.sort_by_key(|partial| partial.key_index);
+    partials.map(|partial| Bytes(partial.signatures.concat())).into()
+}
+
+/// Signs the proof of possession of the cold key on Ethereum.
 fn prove_whole_key(text: &str) -> Bytes {
     let secret = k256::ecdsa::SigningKey::from_slice(&WHOLE_KEY).unwrap();
     let (signature, _) =
@@ -198,8 +210,7 @@ impl Simulation {
         }
     }
 
-    /// Records the ceremony of a 2-of-3 multisig key on Bitcoin, or else of a single HSM key. The
-    /// former's proof of possession is a placeholder, because no step pays to or from its wallet.
+    /// Records the ceremony of a 2-of-3 multisig key on Bitcoin, or else of a single HSM key.
     fn create_cold_key(&mut self) {
         let (log, key, is_multisig) = (self.actors.log, COLD_KEY, self.actors.has_utxos());
         let mut plan = CeremonyPlan {
@@ -246,7 +257,12 @@ impl Simulation {
             self.submit(confirm_key(log, key, signer, public_key.clone(), package.clone()));
         }
         let signatures = if is_multisig {
-            vec![Bytes(vec![7; 64]); plan.participants.len() + cosigners.len()]
+            let state = &self.log().state;
+            let active = state.keys[&key].active().unwrap();
+            prove_multisig_key(
+                active,
+                &approval_message::proof_of_possession(log, key, 1, &package),
+            )
         } else {
             vec![prove_whole_key(&approval_message::proof_of_possession(log, key, 1, &public_key))]
         };

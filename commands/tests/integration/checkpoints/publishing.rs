@@ -10,14 +10,15 @@
 use super::publisher::{PublisherParts, append, on_demand};
 use super::witness::Behavior;
 use std::time::Duration;
+use strongroom_chains_testkit::signing::{compressed_key, generator_key, prove_possession};
 use strongroom_commands::{
     checkpoints::{CheckpointSettings, Witness as _},
     reasons,
 };
-use strongroom_commands_testkit::{BusExt as _, generator};
+use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{Bytes, Network, Reason, key::Protocol, reason::ReasonParam, wallet::Tier};
 use strongroom_domain_testkit::{
-    builders::{confirm_key, placeholder_proof},
+    builders::confirm_key,
     names::{LOG, signer},
 };
 use strongroom_eventlog::{Digest, TreeHead};
@@ -338,9 +339,10 @@ async fn mirrors_get_the_newest_checkpoint_that_has_enough_cosignatures_for_them
     bus.change_policy(|policy| policy.confirmations.extend([(network, 3)])).await;
     let key = bus.approve_key(Protocol::FrostSecp256k1Tr, signers.into()).await;
     for signer in signers {
-        bus.run(confirm_key(LOG, key, signer, Bytes(generator().into()), Bytes::default())).await;
+        let public_key = Bytes(compressed_key(&generator_key()).into());
+        bus.run(confirm_key(LOG, key, signer, public_key, Bytes::default())).await;
     }
-    bus.run(placeholder_proof(key)).await;
+    bus.run(prove_possession(LOG, key, Protocol::FrostSecp256k1Tr, &generator_key())).await;
     bus.create_wallet(network, key, Tier::Hot).await;
     let publisher = parts.publish(on_demand());
     let by_all = publisher.renew(3_600).await.unwrap();

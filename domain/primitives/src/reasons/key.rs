@@ -146,6 +146,7 @@ crate::define_reasons! {
         "only a multisig key takes a separate proof of possession from each cosigner";
     cosigner_position_invalid(position: u16, cosigners: usize) =
         "the key has no cosigner at position {position}: positions range from 1 to {cosigners}";
+    possession_proof_invalid() = "the key didn't sign this proof of possession";
     possession_signature_malformed() =
         "a cosigner's proof of possession must be a signature of 64 bytes";
     possession_signature_count_invalid(required: usize, actual: usize) =

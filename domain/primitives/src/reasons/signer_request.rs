@@ -1,9 +1,7 @@
 //! Why a signer refuses a request to use a key, or reports corruption. The server usually embeds
 //! these in a reason that names the signer.
 
-use crate::{
-    Address, KeyId, Network, SignerId, Timestamp, TokenId, UserId, reason::AssetAmount,
-};
+use crate::{Address, KeyId, Network, SignerId, Timestamp, TokenId, UserId, reason::AssetAmount};
 
 crate::define_reasons! {
     signer_request_malformed() =
@@ -40,8 +38,6 @@ crate::define_reasons! {
     // Attempts.
     signer_not_in_attempt() =
         "the attempt is assigned to other signers";
-    signer_receiver_key_unproven() =
-        "the receiving wallet's key has no valid proof of possession";
     signer_time_lock_pending(ends_at: Timestamp) =
         "the time lock doesn't end until {ends_at} by the signer's clock";
     signer_saw_approval_late(ends_at: Timestamp) =

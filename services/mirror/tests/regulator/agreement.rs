@@ -68,9 +68,9 @@ fn token() -> Asset {
     "ethereum-dev/usdc".parse().unwrap()
 }
 
-fn funded(has_forged_proof: bool) -> TestLedger {
-    let mut ledger = if has_forged_proof {
-        scenario::unfunded_with_forged_proof()
+fn funded(has_false_backup: bool) -> TestLedger {
+    let mut ledger = if has_false_backup {
+        scenario::unfunded_with_false_backup()
     } else {
         scenario::unfunded()
     };
@@ -245,11 +245,11 @@ proptest! {
     #[test]
     #[ignore = "exhaustive; needs postgres"]
     fn every_log_that_a_signer_accepts_is_accepted_by_every_reader(
-        has_forged_proof: bool,
+        has_false_backup: bool,
         steps in vec(step(), 100),
         after_pruning in vec(step(), 30),
     ) {
-        let mut ledger = funded(has_forged_proof);
+        let mut ledger = funded(has_false_backup);
         extend(&mut ledger, &steps);
         // Afterward, a hostile server can reuse a pruned ID, which is a real discrepancy.
         tokio::runtime::Runtime::new().unwrap().block_on(assert_counters_agree(&ledger));

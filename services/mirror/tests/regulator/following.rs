@@ -4,7 +4,7 @@
 use std::{future::ready, sync::Arc};
 use strongroom_chains_testkit::{
     ids::{LTC, transfer_proposal},
-    signing::{compressed_key, secret_key},
+    signing::{compressed_key, prove_possession, secret_key},
 };
 use strongroom_commands::{LogClock, bus::Replica};
 use strongroom_domain::{
@@ -14,7 +14,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    builders::{confirm_key, placeholder_proof},
+    builders::confirm_key,
     checkpoints::{cosigned, log_keys, signer_witness, tree_head},
     commands::open_account,
     genesis::{governance_for, policy_for, simulated_signer},
@@ -66,7 +66,7 @@ fn create_wallet(ledger: &mut TestLedger, threshold: u16, signers: u8) {
     for n in 1..=signers {
         ledger.run(confirm_key(LOG, key, signer(n), public_key.clone(), Bytes::default()));
     }
-    ledger.run(placeholder_proof(key));
+    ledger.run(prove_possession(LOG, key, protocol, &secret_key(1)));
     let (wallet, network) = (LTC.wallet(), LTC.network);
     ledger.run(Command::CreateWallet {
         wallet,

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fs, path::Path};
 use serde_json::json;
 use strongroom_api::application::client_proof_file;
 use strongroom_chains::{WalletContext, messages};
-use strongroom_chains_testkit::signing::{compressed_key, generator_key, secret_key, sign_taproot};
+use strongroom_chains_testkit::signing::{generator_key, secret_key, sign_taproot};
 use strongroom_commands::Bus;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
@@ -63,8 +63,7 @@ async fn add_pool(bus: &Bus, name: &str, pool: PoolKind) -> TestWallet {
     bus.run(Command::CreateClient { external_id, kind, pool, label, user }).await;
     let account = AccountId::derive(client, LTC);
     bus.run(Command::OpenAccount { account, client, asset: LTC, kind, user }).await;
-    let public_key = compressed_key(&secret_key(seed(pool)));
-    let key = bus.create_key(Protocol::FrostSecp256k1Tr, public_key).await;
+    let key = bus.create_key(Protocol::FrostSecp256k1Tr, &secret_key(seed(pool))).await;
     let (id, pool) = (WalletId(Uuid::now_v7()), pool.for_client(client));
     bus.run(Command::CreateWallet { wallet: id, network, key, tier: Tier::Hot, pool, user }).await;
     TestWallet { id, network, account, address: bus.next_address(id, Some(account)).await }

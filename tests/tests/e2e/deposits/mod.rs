@@ -58,7 +58,7 @@ impl WatchedAddress {
         let bus = empty_bus().await;
         bus.initialize_with(simulated_signers(), policy::with_tokens()).await;
         let TestWallet { id: wallet, account, address, .. } =
-            bus.create_hot_wallet(network, random_public_key()).await;
+            bus.create_hot_wallet(network, &random_key()).await;
         let cursors = Arc::default();
         Self { bus, network, wallet, account, address, cursors }
     }
@@ -184,10 +184,9 @@ impl Watching {
     }
 }
 
-/// A compressed secp256k1 point. It's random so that no two logs share an address.
-fn random_public_key() -> [u8; 33] {
-    let key = k256::ecdsa::SigningKey::random(&mut rand::rngs::OsRng);
-    key.verifying_key().to_encoded_point(true).as_bytes().try_into().unwrap()
+/// A wallet's key. It's random so that no two logs share an address.
+fn random_key() -> k256::ecdsa::SigningKey {
+    k256::ecdsa::SigningKey::random(&mut rand::rngs::OsRng)
 }
 
 fn is(state: &State, deposit: DepositId, name: &str) -> bool {

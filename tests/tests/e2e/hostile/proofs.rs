@@ -12,7 +12,9 @@ use strongroom_chains::bitcoin::multisig::{CosignerSet, PartialSignatures, Unsig
 use strongroom_chains::proof_of_possession::{payload, verify_proof};
 use strongroom_chains::{Sender, WalletContext, messages};
 use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::key::{Halted, KeyScheme, PossessionStatus, Protocol, Proven};
+use strongroom_domain::key::{
+    CosignerProven, Halted, KeyScheme, PossessionStatus, Protocol, Proven,
+};
 use strongroom_domain::proposal::ProveReserves;
 use strongroom_domain::protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse};
 use strongroom_domain::reserves::{self, Committed, Counted, OnChain, Tree};
@@ -21,6 +23,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
+    builders::placeholder_proof,
     names::{OLA, clock},
 };
 use strongroom_signer_testkit::TestWallet;
@@ -299,6 +302,24 @@ pub(super) fn prove_possession(cluster: &mut Cluster, key: KeyId) {
     cluster.ledger.run(Command::ProveKey { key, proven: Proven { epoch, signatures } });
     let now = cluster.ledger.state.keys[&key].active().unwrap();
     assert_eq!(now.proof, PossessionStatus::Given { epoch });
+}
+
+#[test]
+fn a_forged_proof_of_possession_never_replaces_the_real_one() {
+    let mut cluster = Cluster::start(clock());
+    cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    let single_key = cluster.generate_key(Protocol::Pkcs11Secp256k1, &[HSM]);
+    for key in [unproven_key(&mut cluster, Protocol::FrostSecp256k1Tr), single_key] {
+        let case = case!("a forged proof of possession", Stops(KeyUnproven));
+        cluster.assert_rejects_fork(case, |ledger| ledger.run(placeholder_proof(key)));
+        prove_possession(&mut cluster, key);
+    }
+    let key = cluster.unproven_multisig_key(Protocol::MultisigP2wsh).0;
+    let proven = CosignerProven { epoch: 1, cosigner: 1, signature: Bytes(vec![7; 64]) };
+    cluster.assert_rejects_fork(
+        case!("a forged proof of possession by a cosigner", Stops(KeyUnproven)),
+        |ledger| ledger.run(Command::ProveCosigner { key, proven }),
+    );
 }
 
 #[test]

@@ -6,7 +6,6 @@
 //! an honest one.
 
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
-use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::{InternalRequested, InternalTransfer};
@@ -19,7 +18,6 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    builders::placeholder_proof,
     names::{INITIATOR, clock},
 };
 use strongroom_signer_testkit::{
@@ -33,8 +31,6 @@ use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::propose;
 use super::lifecycle::{confirm, confirmation};
-use super::proofs::unproven_key;
-use super::protocols::SIGNERS;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 /// The max fee of an honest rotation transfer of one UTXO: less than a 21st of its value, because a
@@ -369,26 +365,6 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
         matches!(response, SignerResponse::Stepped { .. }),
         "an honest rotation transfer: {response:?}"
     );
-}
-
-#[test]
-fn signers_refuse_rotation_transfers_to_a_key_with_a_false_proof() {
-    let (mut cluster, mut wallets) = start();
-    let key = unproven_key(&mut cluster, Protocol::FrostSecp256k1Tr);
-    cluster.ledger.run(placeholder_proof(key));
-    wallets.new = cluster.wallet_for_key(key, NETWORK, &SIGNERS);
-    rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
-    let response = attempted(
-        &mut cluster,
-        &wallets,
-        |_| {},
-        |old, utxo, to| (rotation_psbt(old, utxo, to), FEE),
-    );
-    assert_response(
-        case!("a successor whose proof of possession is false", Refused(KeyUnproven)),
-        &response,
-    );
-    cluster.assert_signs_withdrawal(&wallets.other);
 }
 
 #[test]

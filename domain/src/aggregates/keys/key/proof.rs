@@ -2,7 +2,7 @@
 //!
 //! A new key must give one before it is assigned to a wallet, so that no deposit can reach a key
 //! that can't sign. The proof is repeated after each refresh or reshare. This module only tracks
-//! the proofs: the caller has verified the signatures, and auditors verify them again.
+//! the proofs: `chains` verifies their signatures for every reader of the log.
 
 use super::{ActiveKey, CosignerProven, KeyEvent, KeyScheme, PossessionStatus, Proven};
 use strongroom_primitives::{Bytes, ErrorCode, Refusal, reasons};

@@ -12,8 +12,8 @@ use anyhow::Result;
 use clap::Parser as _;
 use serde_json::{Value, json};
 use strongroom_api::access::{ApiTokenScope, ApiTokens, Grant};
+use strongroom_chains_testkit::signing::{compressed_key, generator_key};
 use strongroom_cli::{CliArguments, genesis::DraftFile};
-use strongroom_commands_testkit::generator;
 use strongroom_domain::{AccountId, Address, KeyId, Network, UserId, WalletId};
 use strongroom_domain_testkit::{genesis, names};
 use strongroom_secrets::{Sealer, read_secret};
@@ -109,7 +109,8 @@ pub(crate) fn approval_key(name: &str) -> ed25519_dalek::SigningKey {
 
 /// The address of a key that no party in these tests holds.
 fn address(number: u8) -> Address {
-    let group = strongroom_chains::frost::GroupKey::from_bytes(&generator()).unwrap();
+    let group =
+        strongroom_chains::frost::GroupKey::from_bytes(&compressed_key(&generator_key())).unwrap();
     let path = strongroom_chains::frost::KeyPath { change: 7, index: number.into() };
     let child = group.child(path).unwrap().to_bytes();
     strongroom_chains::address_of(Network::LITECOIN_REGTEST, &child).unwrap()

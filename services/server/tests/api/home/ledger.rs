@@ -2,8 +2,9 @@
 
 use std::{path::Path, sync::Arc};
 
+use strongroom_chains_testkit::signing::generator_key;
 use strongroom_commands::Bus;
-use strongroom_commands_testkit::{BusExt as _, generator};
+use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
     AccountId, KeyId, Network, Timestamp, WalletId,
     deposit::{BlockRef, DepositSeen},
@@ -48,9 +49,9 @@ pub(crate) fn with_bus_at<T: Send>(
 
 /// Creates three keys, a Litecoin wallet on the first, and an account with [`FUNDS`].
 pub(crate) async fn stock(bus: &Bus) -> Stock {
-    let key = bus.create_key(Protocol::FrostSecp256k1Tr, generator()).await;
-    let free_key = bus.create_key(Protocol::FrostSecp256k1Tr, generator()).await;
-    let hsm_key = bus.create_key(Protocol::Pkcs11Secp256k1, generator()).await;
+    let key = bus.create_key(Protocol::FrostSecp256k1Tr, &generator_key()).await;
+    let free_key = bus.create_key(Protocol::FrostSecp256k1Tr, &generator_key()).await;
+    let hsm_key = bus.create_key(Protocol::Pkcs11Secp256k1, &generator_key()).await;
     let wallet = bus.create_wallet(Network::LITECOIN_REGTEST, key, Tier::Hot).await;
     let locator = format!("{}:0", "ab".repeat(32));
     let block = BlockRef { height: 101, hash: "cd".repeat(32).into() };

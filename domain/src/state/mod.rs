@@ -54,7 +54,7 @@ use crate::{
             account::{Account, AccountEvent, AccountKind, AccountTotals, ActiveAccount},
             deposit::{Deposit, DepositEvent, DepositReversal},
             labels::Labels,
-            wallet::{ActiveWallet, PlannedWallet, Tier, Wallet, WalletEvent},
+            wallet::{ActiveWallet, PlannedWallet, Tier, UtxoSet, Wallet, WalletEvent},
         },
         packed,
         policy::{BookDebit, Policy},
@@ -405,6 +405,7 @@ impl State {
                     if self.uses_pools() {
                         self.reserves.record_pools(&self.pool_totals);
                     }
+                    self.record_unfinished_reorgs();
                 }
                 if self.reserves.open().is_none() {
                     self.reconciliation.attestations.discard_reserves();
@@ -770,6 +771,17 @@ impl State {
             self.uncredited_node_deposits.remove(&id);
         }
         Ok(())
+    }
+
+    /// Keeps wallets out of a new proof of reserves if the ledger has followed only part of a reorg.
+    /// They can count both a reverted transfer's inputs, and what a later transfer made of its change.
+    fn record_unfinished_reorgs(&mut self) {
+        for (id, wallet) in &self.wallets {
+            let utxos = wallet.active().and_then(|wallet| wallet.funds.utxos());
+            if utxos.is_ok_and(UtxoSet::has_orphaned_spend) {
+                self.reconciliation.attestations.record_reorg(*id);
+            }
+        }
     }
 
     /// Records what must outlast a deposit's reversal. Call it before the event is applied.

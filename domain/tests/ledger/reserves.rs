@@ -11,7 +11,7 @@
 //!    (*hidden* totals).
 
 use crate::{
-    commands::{block, open_account},
+    commands::{block, confirm, open_account, signed},
     golden::same_text,
     governance::{proposal_id, propose},
     institution::*,
@@ -23,6 +23,8 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     AccountId, Amount, Asset, Command, Digest, ErrorCode, Event, UserId, WalletId,
     approval_message::{self, Vote},
+    attestation::AttestedFact,
+    fact_content,
     proposal::ProveReserves,
     reserves::{
         Aborted, Claims, Committed, Counted, Epoch, HeldAsset, Hidden, OnChain, Proven, Remark,
@@ -233,6 +235,27 @@ fn an_overdraft_does_not_reduce_liabilities() {
     assert_eq!((account.total, account.overdraft), (owed, owed));
     open(&mut ledger, 7);
     assert_eq!(epoch(&ledger).owed, BTreeMap::from([(LTC, owed)]));
+}
+
+/// The wallet counts the withdrawal's change, although the ledger lacks its input.
+#[test]
+fn observers_cannot_attest_a_wallet_whose_reorg_is_only_partly_booked() {
+    for is_reverted in [false, true] {
+        let mut ledger = TestLedger::with_wallets();
+        let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
+        ledger.start_signing(1, LTC_WALLET, 3_000);
+        ledger.run(signed(1, 1));
+        ledger.run(confirm(1, 1, 3_000, Some(1_600)));
+        ledger.deposit(LTC_WALLET, 2, 9_000);
+        if is_reverted {
+            ledger.run(Command::RevertDeposit { deposit });
+        }
+        open(&mut ledger, 7);
+        ledger.run(Command::CommitReserves(trees(&ledger)));
+        ledger.run(Command::CountReserves(counted(&ledger, LTC_WALLET, 10_600, 0)));
+        let fact = AttestedFact::Reserve { epoch: 1, wallet: LTC_WALLET };
+        assert_eq!(fact_content(&ledger.state, fact).is_none(), is_reverted);
+    }
 }
 
 #[test]

@@ -255,7 +255,7 @@ impl Attestations {
     }
 
     /// Returns whether a reorg has changed the wallet's funds since the open proof of reserves
-    /// began.
+    /// began, or was only partly booked at that time.
     pub(crate) fn had_reorg(&self, wallet: WalletId) -> bool {
         self.reorged_wallets.contains(&wallet)
     }

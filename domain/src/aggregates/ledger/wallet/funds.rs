@@ -349,6 +349,12 @@ impl UtxoSet {
             || self.reserved.values().any(|utxos| utxos.contains_key(outpoint))
     }
 
+    /// Returns whether a confirmed transfer has spent a UTXO that a reorg has removed. The wallet
+    /// then counts that transfer's change, although the ledger lacks its source.
+    pub(crate) fn has_orphaned_spend(&self) -> bool {
+        self.gone.iter().any(|outpoint| !self.lists(outpoint))
+    }
+
     /// Returns whether the UTXO is free or reserved, and still on chain.
     fn contains(&self, outpoint: &OutPoint) -> bool {
         !self.gone.contains(outpoint) && self.lists(outpoint)

@@ -157,15 +157,21 @@ fn exclusion_message(state: &State, id: TransferId, foreign: &ForeignTransaction
     // A transaction that was lost when the log was restored may pay only some members of a batch.
     let is_batch = request.is_some_and(transfer::TransferRequest::is_batch);
     let must_not = if is_batch { "make any of the payments below" } else { "be this payment" };
-    let check =
-        "all of this, with a node of your own; the transaction must be confirmed, and must not";
+    // Nothing can book the payment if a reorg revives it.
+    let network = request.map(|request| request.intent.network());
+    let depth = network.zip(state.policy().ok()).map(|(at, policy)| policy.finalized_after(at));
+    let depth = depth.map(|blocks| phrase!("have {} confirmations, and must not ", blocks));
+    let check = "all of this, with a node of your own; the transaction must ";
+    let ancestor =
+        "it may instead have replaced the transaction that created such a UTXO, or an earlier one";
     Message::default()
         .field("CANCEL", "a pending transfer that others have made impossible")
         .field("By:", phrase!("transaction {}, which this log didn't make", foreign.transaction))
         .field("Which spent:", Phrase::join(", ", nonce.into_iter().chain(utxos)))
+        .fields("", (!foreign.utxos.is_empty()).then_some(ancestor))
         .field("Goes back:", "all that is locked for the transfer, so it can be requested again")
         .fields("Next nonce:", foreign.next_nonce.map(next_nonce))
         .and(unverified_grounds())
-        .field("CHECK FIRST:", phrase!("{} {}", check, must_not))
+        .field("CHECK FIRST:", phrase!("{}{}{}", check, depth, must_not))
         .fields("Also check:", safe.map(|_| after_revert))
 }

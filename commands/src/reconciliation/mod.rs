@@ -486,7 +486,7 @@ impl Reconciliation {
         result: &ScanResult,
         scratch: &mut ReconciliationScratch,
     ) -> Result<Compared, StepError> {
-        for kind in self.bus.read(|state| scratch.shortfalls.unexplained(state, result)) {
+        for kind in self.bus.read(|state| scratch.shortfalls.unrecorded(state, result)) {
             self.record(kind).await?;
         }
         let balances = Arc::new(scratch.shortfalls.balances(result));
@@ -527,9 +527,6 @@ impl Reconciliation {
 
     /// Records a discrepancy unless the log has it already.
     async fn record(&self, kind: DiscrepancyKind) -> Result<(), StepError> {
-        if !self.bus.read(|state| state.reconciliation.needs_recording(&kind)) {
-            return Ok(());
-        }
         let discrepancy = DiscrepancyId(Uuid::now_v7());
         let owner = self.bus.read(|state| owner(state, self.owner));
         let command = Command::FindDiscrepancy(DiscrepancyFound { discrepancy, kind, owner });

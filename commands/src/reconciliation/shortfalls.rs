@@ -13,6 +13,8 @@ use strongroom_rpc::{FundsLocation, ScanResult};
 /// The shortfalls of a network's previous scan.
 #[derive(Default)]
 pub(super) struct ShortfallHistory {
+    /// The height of its block.
+    height: u64,
     locations: BTreeSet<FundsLocation>,
     /// The confirmed total of each wallet and asset. `None` before the first scan.
     totals: Option<BTreeMap<ReconciledRecord, Amount>>,
@@ -25,14 +27,18 @@ impl ShortfallHistory {
         result.discrepancies(|location| self.locations.contains(location))
     }
 
-    /// Returns the confirmed shortfalls, except those that a user has explained and that haven't
-    /// grown or moved. An explanation doesn't cover funds that came back and went missing again.
-    pub(super) fn unexplained(&self, state: &State, result: &ScanResult) -> Vec<DiscrepancyKind> {
-        let mut confirmed = self.confirmed(result);
+    /// Returns the confirmed shortfalls that the log lacks. A discrepancy, whether open or resolved,
+    /// doesn't cover funds that came back and went missing again.
+    pub(super) fn unrecorded(&self, state: &State, result: &ScanResult) -> Vec<DiscrepancyKind> {
+        let (mut confirmed, logged) = (self.confirmed(result), &state.reconciliation);
         confirmed.retain(|kind| {
             let about = kind.about();
             let previous = self.totals.as_ref().and_then(|totals| totals.get(&about)).copied();
-            kind.gap().shortfall() > previous || !state.reconciliation.explains(kind)
+            if kind.gap().shortfall() > previous {
+                !logged.is_found_since(kind, self.height.saturating_add(1))
+            } else {
+                logged.needs_recording(kind) && !logged.explains(kind)
+            }
         });
         confirmed
     }
@@ -63,6 +69,7 @@ impl ShortfallHistory {
         let totals =
             counted.iter().filter_map(|kind| Some((kind.about(), kind.gap().shortfall()?)));
         self.totals = Some(totals.collect());
+        self.height = result.block.height;
         self.locations = result.shortfalls.keys().cloned().collect();
     }
 }

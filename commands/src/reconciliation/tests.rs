@@ -71,10 +71,9 @@ fn recorded(state: &State, scans: &[&[(&str, u128)]]) -> Vec<u128> {
     let mut history = ShortfallHistory::default();
     let totals = scans.iter().map(|shortfalls| {
         let result = scan(shortfalls);
-        let found = history.unexplained(state, &result);
+        let found = history.unrecorded(state, &result);
         history.update(&result);
-        let found = found.iter().find(|kind| state.reconciliation.needs_recording(kind));
-        found.map_or(0, |kind| kind.gap().shortfall().unwrap().units())
+        found.first().map_or(0, |kind| kind.gap().shortfall().unwrap().units())
     });
     totals.collect()
 }
@@ -105,11 +104,11 @@ fn a_shortfall_is_recorded_again_only_if_it_grows_moves_or_returns() {
         state.apply(Stream::Reconciliation, &event.into(), Timestamp::EPOCH).unwrap();
         assert_eq!(recorded(&state, &[&[("a", 50)], &[("a", 49)], &[("a", 51)]]), [0, 0, 51]);
         assert_eq!(recorded(&state, &[&[("b", 20)], &[("b", 20)]]), [0, 20]);
-    }
-    // The funds came back, so the explanation doesn't cover a later theft.
-    for stolen in [30, 50] {
-        let scans: [&[_]; 4] = [&[("a", 50)], &[], &[("a", stolen)], &[("a", stolen)]];
-        assert_eq!(recorded(&state, &scans), [0, 0, 0, stolen]);
+        // The funds came back, so the discrepancy doesn't cover a later theft.
+        for stolen in [30, 50] {
+            let scans: [&[_]; 4] = [&[("a", 50)], &[], &[("a", stolen)], &[("a", stolen)]];
+            assert_eq!(recorded(&state, &scans), [0, 0, 0, stolen]);
+        }
     }
 }
 

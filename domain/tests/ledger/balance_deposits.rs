@@ -550,6 +550,30 @@ fn a_write_off_follows_the_latest_finding_at_its_address() {
     ledger.run(propose(&ledger, 1, at_client(200, 20)));
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(total(&ledger, ETH_ACCOUNT), 49_800);
+    ledger.refused(propose(&ledger, 2, at_client(500, 9)), ErrorCode::FreezeState);
+}
+
+#[test]
+fn a_later_loss_is_recorded_although_an_open_finding_is_as_large() {
+    let (mut ledger, spurious) = robbed(700);
+    ledger.run(Command::FindDiscrepancy(spurious.clone()));
+    let mut theft =
+        DiscrepancyFound { discrepancy: balance_discrepancy(2, 5).discrepancy, ..spurious };
+    assert_eq!(ledger.execute(Command::FindDiscrepancy(theft.clone())), Ok(Vec::new()));
+    if let DiscrepancyKind::Balance { block: found_in, .. } = &mut theft.kind {
+        *found_in = block(20);
+    }
+    ledger.wait(1);
+    ledger.run(Command::FindDiscrepancy(theft.clone()));
+    for discrepancy in [theft.discrepancy, spurious.discrepancy] {
+        let reason = "the newest first".to_owned();
+        ledger.run(Command::ResolveDiscrepancy(DiscrepancyResolved {
+            discrepancy,
+            user: ANN,
+            reason,
+        }));
+    }
+    ledger.run(propose(&ledger, 1, write_off(client_address(), 700, 20)));
 }
 
 /// A discrepancy names only the 20 largest shortfalls.

@@ -307,6 +307,15 @@ impl Reconciliation {
         }
     }
 
+    /// Returns whether an open discrepancy from block `height` or later covers this shortfall. An older
+    /// one may be about funds that have since come back.
+    pub fn is_found_since(&self, kind: &DiscrepancyKind, height: u64) -> bool {
+        self.open_about(kind.about()).any(|open| {
+            matches!(open, DiscrepancyKind::Balance { block, .. } if block.height >= height)
+                && open.covers(kind)
+        })
+    }
+
     /// Returns whether the wallet's last resolved discrepancy covers this shortfall.
     pub fn explains(&self, kind: &DiscrepancyKind) -> bool {
         self.explained.get(&kind.about().to_string()).is_some_and(|last| last.covers(kind))
@@ -351,10 +360,13 @@ impl Reconciliation {
         let about = ReconciledRecord::Balance(wallet, asset);
         let explained = self.explained.get(&about.to_string());
         let found = self.open_about(about).chain(explained).filter_map(|kind| {
-            let DiscrepancyKind::Balance { block, .. } = kind else { return None };
-            Some((kind.missing(address, None), block.height))
+            let DiscrepancyKind::Balance { block, largest, .. } = kind else { return None };
+            // A finding that is written off still names its addresses, and supersedes older ones.
+            let missing = kind.missing(address, None);
+            let is_named = largest.iter().any(|it| it.address == *address);
+            (is_named || !missing.is_zero()).then_some((missing, block.height))
         });
-        found.filter(|(missing, _)| !missing.is_zero()).max_by_key(|(_, height)| *height)
+        found.max_by_key(|(_, height)| *height).filter(|(missing, _)| !missing.is_zero())
     }
 
     /// Lowers an address's shortfalls by what the ledger no longer counts. Otherwise the loss could
@@ -412,8 +424,14 @@ impl Aggregate for Reconciliation {
                     }
                     check_name(block.hash.as_str())?;
                 }
-                // Idempotent, because every periodic comparison reports the same discrepancy again.
-                if self.needs_recording(&new.kind) { Ok(vec![new.into()]) } else { Ok(Vec::new()) }
+                // Only the server knows whether the funds of an older finding came back in between.
+                let is_new = match (&new.kind, new.kind.gap()) {
+                    (DiscrepancyKind::Balance { block, .. }, Gap::Less(_)) => {
+                        !self.is_found_since(&new.kind, block.height)
+                    }
+                    (kind, _) => self.needs_recording(kind),
+                };
+                if is_new { Ok(vec![new.into()]) } else { Ok(Vec::new()) }
             }
             Command::Resolve(resolved) => {
                 check_reason(&resolved.reason)?;
@@ -438,9 +456,16 @@ impl Aggregate for Reconciliation {
                 self.about.insert(kind.about());
             }
             ReconciliationEvent::DiscrepancyResolved(resolved) => {
-                let Some(Discrepancy { kind, .. }) = self.close(resolved.discrepancy) else {
+                let Some(Discrepancy { kind, at, .. }) = self.close(resolved.discrepancy) else {
                     return corrupt("not open");
                 };
+                // Otherwise resolving an older finding afterward would make it the last word.
+                let is_older =
+                    |open: &&mut Discrepancy| open.kind.about() == kind.about() && open.at < at;
+                self.open
+                    .values_mut()
+                    .filter(is_older)
+                    .for_each(|older| older.kind.clone_from(&kind));
                 self.explained.insert(kind.about().to_string(), kind);
             }
             ReconciliationEvent::Observed(observed) => self.attestations.add(observed, time),

@@ -90,6 +90,12 @@ impl State {
         holds.into_iter().flat_map(BTreeMap::values).copied()
     }
 
+    /// Returns the number of the last recorded event of the Lightning gate that the policy names, or
+    /// 0 if there is none.
+    pub(crate) fn last_gate_event(&self, network: Network) -> u64 {
+        self.gate_key(network).map_or(0, |gate| self.reconciliation.gates.last(gate).height)
+    }
+
     /// Returns the balance that a payment to `address` increases. `None` on UTXO networks, and if
     /// the address isn't the wallet's. A Lightning node has one balance for all addresses.
     pub fn balance_key(
@@ -244,8 +250,13 @@ impl State {
         let Some(Transfer::Confirmed(payment)) = self.transfers.get(&id) else { return };
         let Some(SpentFunds::Nonce(reservation)) = &payment.spent else { return };
         let intent = &payment.attempts.request.intent;
-        for path in [reservation.from, reservation.payer(intent.network().native_asset())] {
-            self.balance_index.record_outflow(intent.wallet, path, payment.confirmed.block.height);
+        let (network, mut height) = (intent.network(), payment.confirmed.block.height);
+        // An earlier gate may have completed it, whose events have numbers of their own.
+        if network.has_own_node() {
+            height = height.min(self.last_gate_event(network));
+        }
+        for path in [reservation.from, reservation.payer(network.native_asset())] {
+            self.balance_index.record_outflow(intent.wallet, path, height);
         }
     }
 }

@@ -623,6 +623,18 @@ fn a_compromised_gate_can_fabricate_deposits_only_up_to_the_max_balance() {
     assert_eq!(observers::try_to_credit(&mut ledger, deposit), "credited");
 }
 
+/// The server can't record the gate's payments meanwhile, and would credit them afterward.
+#[test]
+fn a_node_that_the_policy_lacks_has_no_surplus() {
+    let mut ledger = refilled();
+    let seen = surplus(&ledger, 7, node_balance(&ledger) + 7);
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0x9b)), |policy| {
+        policy.gas_station.get_mut(&LIGHTNING).unwrap().node = None;
+    });
+    let deposit = DepositId::derive(LIGHTNING, &seen.locator);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
+}
+
 /// Builds a balance deposit at the gate's last event. The gate reports a single balance, at the
 /// omnibus address, so the surplus goes to the house.
 pub(crate) fn surplus(ledger: &TestLedger, amount: u128, balance: u128) -> DepositSeen {

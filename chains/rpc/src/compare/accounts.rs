@@ -113,8 +113,10 @@ impl RecordedBalances {
         self.copy_transfers(state, network);
         let deposits =
             state.uncredited_deposits().filter(|(key, ..)| wallets.contains(&key.wallet));
+        // A replaced Lightning gate's heights can't be compared with its successor's.
+        let height = |height| if network.has_own_node() { 0 } else { height };
         self.uncredited =
-            deposits.map(|(key, _, seen)| (key, seen.block.height, seen.amount)).collect();
+            deposits.map(|(key, _, seen)| (key, height(seen.block.height), seen.amount)).collect();
         let mut active = Vec::new();
         if selection.breadth != ScanBreadth::Named {
             active.extend(wallets.iter().map(|wallet| (*wallet, AddressPath::OMNIBUS)));

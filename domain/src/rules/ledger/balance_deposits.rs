@@ -132,11 +132,13 @@ pub(in crate::rules) fn check(
             && other.network == *network
             && other.addresses.contains_key(&seen.address)
     });
-    let last_event = state.gate_key(*network).map(|gate| state.reconciliation.gates.last(gate));
+    // Without a gate's event in the log, a payment that it reports later would be credited again.
+    let last_event = state.last_gate_event(*network);
+    let has_events = !network.has_own_node() || (last_event > 0 && seen.block.height <= last_event);
     let key = state.balance_key(seen.wallet, &seen.address, seen.asset).filter(|key| {
         addresses.at(key.path) == Some(&seen.address)
             && !is_shared
-            && last_event.is_none_or(|last| seen.block.height <= last.height)
+            && has_events
             && seen.source_addresses.is_none()
             && seen.locator == DepositSeen::balance_locator(&seen.block, &seen.address, seen.asset)
     });

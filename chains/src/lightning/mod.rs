@@ -20,7 +20,7 @@ pub(crate) mod tests;
 
 pub use instruction::{GateAction, GateInstruction, SignedGateInstruction};
 pub use invoice::payable_invoice;
-pub use plan::LightningTxParams;
+pub use plan::{LightningTxParams, START_WITHIN_S};
 
 use crate::{
     AddressError, ChainFamily, DecodedTx, KeyAddressError, KeyError, Payable, Payment, Sender,

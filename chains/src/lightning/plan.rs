@@ -30,7 +30,7 @@ pub struct LightningTxParams {
 
 /// How long the gate has to start an instruction, in seconds. Kept short because a freeze can't
 /// stop an instruction that is already signed.
-const START_WITHIN_S: u64 = 300;
+pub const START_WITHIN_S: u64 = 300;
 
 impl Planner for Lightning {
     fn plan(

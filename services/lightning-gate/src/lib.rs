@@ -77,6 +77,8 @@ pub struct Gate {
     node: Address,
     /// The Bitcoin address at which the institution refills the node.
     funding: Address,
+    /// When this process opened the gate.
+    opened_at: Timestamp,
     /// Why the gate refuses all requests. `None` while lnd is up and consistent with the journal.
     stop_reason: Mutex<Option<String>>,
     /// The IDs of the orders that a task is working on.
@@ -130,6 +132,7 @@ impl Gate {
             signing_key: read_key(config)?,
             node,
             funding,
+            opened_at: now(),
             stop_reason: Mutex::new(Some(
                 "the gate hasn't compared lnd with its journal yet".into(),
             )),

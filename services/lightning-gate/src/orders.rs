@@ -15,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::{
     lightning::{
-        GateAction, GateInstruction, SignedGateInstruction,
+        GateAction, GateInstruction, START_WITHIN_S, SignedGateInstruction,
         gate::{FailureRequest, InstructionFailure, InstructionProgress},
     },
     payable,
@@ -143,8 +143,13 @@ impl Gate {
                 .ended
                 .is_some_and(|ended| matches!(ended, InstructionProgress::Failed { .. }))
         });
-        if may_begin && now() >= task.order.start_before {
-            let message = format!("the order expired at {}", task.order.start_before);
+        let is_stale = is_new && self.may_repeat_earlier_gate(&task.order);
+        if is_stale || (may_begin && now() >= task.order.start_before) {
+            let message = if is_stale {
+                "the order wasn't planned since the gate's start".to_owned()
+            } else {
+                format!("the order expired at {}", task.order.start_before)
+            };
             // If the journal was lost, lnd may still know the order.
             if is_new
                 && (self.state_in_lnd(&task).await?.had_no_effect() || !self.revive(task, raw)?)
@@ -171,6 +176,16 @@ impl Gate {
             let _ = tokio::time::timeout(RESPONSE_TIMEOUT, work).await;
         }
         self.progress(&id).await
+    }
+
+    /// Returns whether an on-chain order that the journal lacks must not start. An earlier gate may have
+    /// executed it, and lnd forgets that if it is restored from its seed. So it starts only in the last
+    /// minutes before its deadline, and only if they began after this gate did.
+    fn may_repeat_earlier_gate(&self, order: &GateInstruction) -> bool {
+        let deadlines =
+            self.opened_at.plus_seconds(START_WITHIN_S)..=now().plus_seconds(START_WITHIN_S);
+        matches!(order.act, GateAction::Return { .. } | GateAction::Open { .. })
+            && !deadlines.contains(&order.start_before)
     }
 
     /// Returns the response for an order that duplicates the earlier order `other`.

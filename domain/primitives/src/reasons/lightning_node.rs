@@ -34,8 +34,8 @@ crate::define_reasons! {
         "a Lightning deposit or payment can't be reverted";
     gate_replaced_during_transfer() =
         "the Lightning gate was replaced during this transfer, and the old one may have paid it",
-        next "Have compliance officers check the old gate's node, and propose `confirm_on_chain` \
-              if it paid nothing";
+        next "Have compliance officers check the old gate's node and the chain. If it paid nothing, cancel the \
+              transfer on chain unless it has expired, and propose `confirm_on_chain`";
     channel_transfer_invalid() =
         "a channel operation must stay within the wallet's own node, and can't subtract its fee \
          from the amount";

@@ -151,6 +151,10 @@ pub(in crate::rules) fn authorize(
     calls::check_nonce(state, request, &spends)?;
     let (wallet, _) = check_attempt(state, intent, &attempt)?;
     check_only_transaction(wallet, transfer, &attempt)?;
+    // An invoice can be paid only once, but nothing keeps a new gate from repeating anything else.
+    if intent.request.is_none() && state.reconciliation.gates.is_inherited(id) {
+        return ErrorCode::OwnNode.refuse(reasons::gate_replaced_during_transfer());
+    }
     signers::check_builds(state, &attempt.signers)?;
     let reserve_balance = |account_nonce| {
         let transfer = id;

@@ -22,7 +22,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 use strongroom_chains::lightning::{
-    GateAction, GateInstruction,
+    GateAction, GateInstruction, START_WITHIN_S,
     gate::{InstructionFailure, InstructionProgress},
 };
 use strongroom_domain::{
@@ -129,7 +129,7 @@ async fn the_gate_starts_only_what_the_wallets_key_has_signed() {
     let order = |amount| {
         let (to, amount) = ("bcrt1qthief".parse().unwrap(), Amount::new(amount));
         let act = GateAction::Return { to, amount, max_fee: Amount::new(250) };
-        let start_before = Timestamp::EPOCH.plus_seconds(4_000_000_000);
+        let start_before = gate.opened_at.plus_seconds(START_WITHIN_S);
         GateInstruction { transfer: transfer(), start_before, act }.encode().unwrap()
     };
     let (approved, altered) = (order(1_000), order(1_000_000));
@@ -149,6 +149,22 @@ async fn the_gate_starts_only_what_the_wallets_key_has_signed() {
     // The stub has no on-chain wallet, so the genuine order starts but gets no further.
     drop(gate.submit(&[signature.as_slice(), &approved].concat()).await);
     assert!(is_started(&approved));
+}
+
+#[tokio::test]
+async fn a_return_that_an_earlier_gate_could_have_sent_never_starts() {
+    let home = tempfile::tempdir().unwrap();
+    let (gate, _, _) = start(home.path()).await;
+    for valid_s in [START_WITHIN_S - 1, 86_400] {
+        let (to, amount) = ("bcrt1qpayee".parse().unwrap(), Amount::new(1_000));
+        let act = GateAction::Return { to, amount, max_fee: Amount::new(250) };
+        let start_before = gate.opened_at.plus_seconds(valid_s);
+        let order = GateInstruction { transfer: transfer(), start_before, act }.encode().unwrap();
+        let message = [b"strongroom/lightning-order/1\0", order.as_slice()].concat();
+        let signature = wallet_key().sign(&message).to_bytes();
+        drop(gate.submit(&[signature.as_slice(), &order].concat()).await);
+        assert!(gate.journal.order(&hex::encode(Sha256::digest(order))).unwrap().is_none());
+    }
 }
 
 #[tokio::test]

@@ -60,6 +60,7 @@ pub fn router(gate: Arc<Gate>) -> Router {
         .route("/events/{number}", get(event))
         .route("/orders", post(submit))
         .route("/orders/{id}", get(progress))
+        .route("/orders/{id}/signed", get(completed_order))
         .route("/failures", post(fail))
         .route("/invoices", post(invoice))
         .route("/funds", get(funds))
@@ -109,6 +110,16 @@ async fn progress(
     Path(id): Path<String>,
 ) -> HandlerResult<InstructionProgress> {
     gate.progress(&id).await.map(Json)
+}
+
+/// Returns a completed order with its signature, which a compromised server may have kept out of the log.
+async fn completed_order(
+    State(gate): State<Arc<Gate>>,
+    Path(id): Path<String>,
+) -> HandlerResult<Option<strongroom_domain::Bytes>> {
+    let order = gate.journal.order(&id)?;
+    let done = order.filter(|order| matches!(order.ended, Some(InstructionProgress::Done { .. })));
+    Ok(Json(done.map(|order| order.raw.into())))
 }
 
 async fn fail(

@@ -7,8 +7,8 @@
 //! is a synthetic, empty genesis block ([`genesis_block`]).
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, NodeError, RejectionReason, ScanScope,
-    TransactionStatus,
+    AttemptQuery, BroadcastOutcome, ChainNode, Endpoint, FoundTransaction, NodeError,
+    RejectionReason, ScanScope, TransactionStatus,
     collector::PaymentCollector,
     port::{GateCredentials, IsOurs, Liquidity, OnChainBalances, PendingReason, ScannedBlock},
     transport::{ChainIdCheck, RpcStyle, Transport},
@@ -198,6 +198,15 @@ impl ChainNode for LightningNode {
 
     async fn status(&self, id: &Txid, _since: u64) -> Result<TransactionStatus, NodeError> {
         self.progress(id).await
+    }
+
+    async fn find_attempt(
+        &self,
+        query: &AttemptQuery,
+    ) -> Result<Option<FoundTransaction>, NodeError> {
+        let Some(id) = &query.id else { return Ok(None) };
+        let signed: Option<Bytes> = self.get(&format!("orders/{id}/signed")).await?;
+        Ok(signed.map(FoundTransaction::Raw))
     }
 
     async fn waits_for(&self, id: &Txid) -> Result<Option<PendingReason>, NodeError> {

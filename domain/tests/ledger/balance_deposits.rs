@@ -27,12 +27,14 @@ use crate::{
     stuck, tokens,
 };
 use strongroom_domain::{
-    AccountId, Address, Amount, Branch, Command, DepositId, Digest, ErrorCode, Intent, Reason,
-    Spends, State, TransferId,
+    AccountId, Address, Amount, Branch, Command, DepositId, Digest, ErrorCode, FreezeId, Intent,
+    Reason, Spends, State, TransferId,
     approval_message::Vote,
     attestation::AttestedFact,
     check_proposal_funded, creditable_surplus, decide,
     deposit::{DepositSeen, HeldOutcome},
+    freeze::{self, FreezeScope},
+    governance::{Role, UserChange},
     proposal::{HoldDeposit, Subject, WriteOffBalance},
     reasons,
     reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved, Shortfall},
@@ -40,6 +42,7 @@ use strongroom_domain::{
     snapshot,
     transfer::{AttemptAuthorized, ReturnPurpose},
 };
+use uuid::Uuid;
 
 /// A ledger with observers, 100 000 at the omnibus address and 50 000 at the client's, by block 2.
 pub(crate) fn observed() -> TestLedger {
@@ -307,6 +310,13 @@ fn held_funds_can_repay_only_what_a_reverted_held_deposit_has_paid_out() {
         book_transfers::refused(&mut ledger, &other, ErrorCode::AccountRestricted);
     }
     let repayment = book_transfers::between("repayment", second, first, 500);
+    let (mut frozen, freeze) = (ledger.clone(), FreezeId(Uuid::from_u128(0xf1)));
+    let (scope, reason) = (FreezeScope::Everything, "an incident".to_owned());
+    let officer = crate::genesis::user(OLA, &[Role::SecurityOfficer], &[]);
+    frozen.run(propose(&frozen, 0xe9, UserChange::Enroll(officer).into()));
+    frozen.approve(proposal_id(0xe9), &[ANN, BEN]);
+    frozen.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
+    book_transfers::refused(&mut frozen, &repayment, ErrorCode::Frozen);
     book_transfers::post_book_transfer(&mut ledger, &repayment);
     assert_eq!([first, second].map(|account| total(&ledger, account)), [0, 200]);
     assert!(ledger.state.accounts[&first].active().unwrap().overdraft.is_zero());

@@ -124,7 +124,7 @@ fn check_not_zero(amount: Amount) -> Result<(), Refusal> {
 ///
 /// Funds that are locked, frozen or needed to cover our Lightning node can't be debited,
 /// because the credited account could withdraw them. For the same reason, the client must be
-/// allowed to withdraw, unless these are held funds, which can only repay an overdraft.
+/// allowed to withdraw. Held funds can only repay an overdraft, so only a freeze stops them.
 fn debit_account(
     state: &State,
     account: AccountId,
@@ -134,8 +134,8 @@ fn debit_account(
 ) -> DecisionResult {
     let active_account = state.active_account(account)?;
     check_not_zero(amount)?;
+    state.freezes.check_client(active_account.client)?;
     if active_account.only_to.is_none() {
-        state.freezes.check_client(active_account.client)?;
         clients::check_request(state, active_account.client, now)?;
     }
     let events = state.decide_account(account, Command::BookFrom { account, cause, amount })?;

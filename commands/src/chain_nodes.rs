@@ -9,13 +9,13 @@
 
 use crate::{energy::EnergyHook, reasons, worker::StepError};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 use strongroom_chains::TxParams;
 use strongroom_domain::{
-    Address, DepositId, Network, Priority, Timestamp, deposit::BlockRef, scan::SignedScans,
+    Address, DepositId, Network, Priority, Timestamp, UserId, deposit::BlockRef, scan::SignedScans,
 };
 use strongroom_rpc::{ChainNode, MAX_SCAN_LAG, NodePool};
 use tokio::time::Instant;
@@ -40,7 +40,7 @@ pub struct ChainNodes {
     /// The contracts of tokens and items that were paid to us but not credited to any account.
     ignored: Mutex<BTreeMap<Network, BTreeSet<Address>>>,
     /// The heights of blocks in which observers have found deposits that the log lacks.
-    unread: Mutex<BTreeMap<Network, BTreeSet<u64>>>,
+    unread: Mutex<BTreeMap<Network, UnreadBlocks>>,
     scans: Mutex<BTreeMap<Network, ScanStatus>>,
     /// When an observer signed the latest scan that was skipped for ending above the tip.
     skipped_scans: Mutex<BTreeMap<Network, Timestamp>>,
@@ -60,9 +60,12 @@ pub struct ScanStatus {
 /// The maximum number of ignored contracts kept per network, because anyone can deploy more.
 const MAX_IGNORED: usize = 1_000;
 
-/// The maximum number of blocks per network that are queued to be read again. Observers report any
-/// dropped ones again.
+/// The maximum number of blocks per network and observer that are queued to be read again. Observers
+/// report any dropped ones again.
 const MAX_UNREAD: usize = 100;
+
+/// Each observer's heights. They are served round-robin, so that a compromised one can't starve the others.
+type UnreadBlocks = VecDeque<(UserId, BTreeSet<u64>)>;
 
 /// The last fees for each priority, and when the node returned them.
 type CachedTxParams = BTreeMap<Priority, (Instant, TxParams)>;
@@ -210,19 +213,28 @@ impl ChainNodes {
         self.ignored.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Queues a block for the `blocks` job to read again, because an observer found a deposit in it
+    /// Queues a block for the `blocks` job to read again, because `observer` found a deposit in it
     /// that the log lacks.
-    pub fn read_again(&self, network: Network, height: u64) {
+    pub fn read_again(&self, network: Network, height: u64, observer: UserId) {
         let mut unread = self.unread.lock().unwrap_or_else(PoisonError::into_inner);
-        let heights = unread.entry(network).or_default();
-        if heights.len() < MAX_UNREAD {
-            heights.insert(height);
+        let queues = unread.entry(network).or_default();
+        match queues.iter_mut().find(|(id, _)| *id == observer) {
+            Some((_, heights)) => heights.extend((heights.len() < MAX_UNREAD).then_some(height)),
+            None => queues.push_back((observer, [height].into())),
         }
     }
 
     /// Returns the next block that must be read again.
     pub(crate) fn take_unread(&self, network: Network) -> Option<u64> {
-        self.unread.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&network)?.pop_first()
+        let mut unread = self.unread.lock().unwrap_or_else(PoisonError::into_inner);
+        let queues = unread.get_mut(&network)?;
+        queues.rotate_left(queues.len().min(1));
+        let height = *queues.back()?.1.first()?;
+        queues.retain_mut(|(_, heights)| {
+            heights.remove(&height);
+            !heights.is_empty()
+        });
+        Some(height)
     }
 
     /// Hands a deposit that wasn't found by scanning to the `blocks` job, which credits it, or
@@ -268,6 +280,19 @@ pub(crate) fn no_node(network: Network) -> StepError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_observer_cannot_starve_anothers_rescans() {
+        let (nodes, network) = (ChainNodes::new(), Network::BITCOIN);
+        let [hostile, honest] = [1, 2].map(|n| UserId(uuid::Uuid::from_u128(n)));
+        (0..1_000).for_each(|height| nodes.read_again(network, height, hostile));
+        for height in [0, 5_000] {
+            nodes.read_again(network, height, honest);
+        }
+        let served: Vec<_> = std::iter::from_fn(|| nodes.take_unread(network)).collect();
+        assert!(served.starts_with(&[0, 5_000, 1, 2]), "{served:?}");
+        assert_eq!(served.len(), MAX_UNREAD + 1);
+    }
 
     #[test]
     fn only_a_thousand_contracts_of_worthless_tokens_are_kept() {

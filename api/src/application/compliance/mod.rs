@@ -146,7 +146,7 @@ fn from_observers() -> Vec<Operation> {
             Audience::Internal,
             OnMirror::NotServed,
             |application, call: Call<ReportUnreadBlock>| async move {
-                application.read_block_again(call.request)
+                application.read_block_again(&call)
             },
         )
         .describe(
@@ -390,14 +390,17 @@ impl Application {
         Ok(response)
     }
 
-    fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, ApiError> {
-        let ReportUnreadBlock { network, height } = block;
+    fn read_block_again(
+        &self,
+        call: &Call<ReportUnreadBlock>,
+    ) -> Result<views::BlockQueued, ApiError> {
+        let ReportUnreadBlock { network, height } = call.request;
         let nodes = &self.custody()?.nodes;
         if nodes.node(network).is_none() {
             let id = network.to_string();
             return Err(ApiError::NotFound { what: "node for the network", id });
         }
-        nodes.read_again(network, height);
+        nodes.read_again(network, height, call.caller.user);
         Ok(views::BlockQueued { network: network.to_string(), height })
     }
 }

@@ -6,21 +6,22 @@ use crate::{
     golden::same_text,
     ledger::*,
     lightning::{
-        HOUSE, HOUSE_IN_NODE, LIGHTNING, MAX_BALANCE, PAYER, PAYER_IN_NODE, PAYER_IN_VAULT, arrive,
-        authorize, complete_transfer, completed, invoiced, node_balance, paid, receive, received,
-        refilled, report, request_transfer, surplus, total,
+        HOUSE, HOUSE_IN_NODE, LIGHTNING, MAX_BALANCE, PAYER, PAYER_IN_NODE, PAYER_IN_VAULT, PEER,
+        arrive, authorize, channel, complete_transfer, completed, invoiced, node_balance, paid,
+        receive, received, refilled, report, request_transfer, surplus, total,
     },
     names::*,
     observers::{confirm_by_officers, see},
     policy::enact,
 };
 use strongroom_domain::{
-    AddressPath, Amount, Command, DepositId, ErrorCode, Network, ProposalId, approval_message,
+    AddressPath, Amount, Command, DepositId, ErrorCode, Network, ProposalId, Spends,
+    approval_message,
     attestation::AttestedFact,
     deposit::{Deposit, DepositOrigin, DepositSeen},
     gate::{GateDeposit, GateEvent, GateEventKind, SignedGateEvent, genesis_block},
     reasons,
-    transfer::{AttemptsExpired, Confirmed},
+    transfer::{AttemptAuthorized, AttemptsExpired, Confirmed},
     wallet::AddressDerived,
 };
 use strongroom_domain_testkit::gate::{GATE, gate_key, sign_event};
@@ -239,6 +240,21 @@ fn a_new_gates_failure_does_not_erase_its_predecessors_completion() {
     report_failure_by_new_gate(&mut ledger);
     ledger.run(confirm);
     assert_eq!(total(&ledger, PAYER), 249_600);
+}
+
+#[test]
+fn an_on_chain_transfer_gets_no_further_attempt_under_a_new_gate() {
+    let mut ledger = refilled();
+    ledger.run(Command::RequestInternalTransfer(channel(2, PEER, 100_000)));
+    authorize(&mut ledger, 2);
+    ledger.run(signed(2, 1));
+    let first = ledger.state.transfers[&transfer(2)].attempts().unwrap().current.clone();
+    let attempt = AttemptAuthorized { attempt: 2, ..first };
+    let again =
+        Command::AuthorizeAttempt { transfer: transfer(2), attempt, spends: Spends::Balance };
+    ledger.clone().run(again.clone());
+    name_gate(&mut ledger, 0x9b, OTHER_GATE);
+    assert_eq!(ledger.execute(again).unwrap_err().reason, reasons::gate_replaced_during_transfer());
 }
 
 fn report_failure_by_new_gate(ledger: &mut TestLedger) {

@@ -53,7 +53,7 @@ const FUNDING: &str = "bcrt1qnode";
 /// An allowlisted on-chain destination.
 const EXCHANGE: &str = "bcrt1qexchange";
 /// The only peer with which the policy permits channels.
-const PEER: &str = "03peer";
+pub(crate) const PEER: &str = "03peer";
 /// A channel, identified by its funding outpoint.
 const CHANNEL: &str = "abababababababababababababababababababababababababababababababab:1";
 pub(crate) const MAX_BALANCE: u128 = 500_000;
@@ -259,7 +259,7 @@ pub(crate) fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
 
 /// Builds internal transfer `n`, which opens a channel if `to` is a peer, or closes one if `to` is
 /// a channel.
-fn channel(n: u8, to: &str, amount: u128) -> InternalRequested {
+pub(crate) fn channel(n: u8, to: &str, amount: u128) -> InternalRequested {
     let intent = pays(n, HOUSE, NODE, to, amount);
     let internal = InternalTransfer {
         from: AddressPath::OMNIBUS,

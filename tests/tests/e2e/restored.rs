@@ -410,7 +410,6 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
 
 /// The transaction is signed again with a newer blockhash, but finds its receipt on chain.
 #[test]
-#[ignore = "slow"]
 fn a_solana_withdrawal_that_was_paid_in_abandoned_entries_is_booked() {
     const SOLANA: Network = Network::SOLANA_DEVNET;
     let mut strongroom = Deployment::temporary(Networks::with_solana());

@@ -228,8 +228,7 @@ impl Cluster {
         self.wallet_for_key(key, network, signers)
     }
 
-    /// Creates a wallet, an account and a funded address for a key that counts as proven in the
-    /// log.
+    /// Creates a wallet, an account and a funded address for a proven key.
     pub(super) fn wallet_for_key(
         &mut self,
         key: KeyId,
